@@ -30,7 +30,7 @@ class ApiServer(Actor[None]):
         self,
         store: Store,
         options: ServerOptions,
-        authority: CertificateAuthority,
+        ca: CertificateAuthority,
         loopback: LoopbackBackend,
         *,
         front_proxy: CertificateAuthority | None = None,
@@ -41,7 +41,7 @@ class ApiServer(Actor[None]):
     ) -> None:
         self._store = store
         self._options = options
-        self._authority = authority
+        self._ca = ca
         self._loopback = loopback
         self._front_proxy = front_proxy
         self._service_account_key = service_account_key
@@ -59,7 +59,7 @@ class ApiServer(Actor[None]):
         self._instance = instance = ApiServerInstance(
             self._store,
             options,
-            self._authority,
+            self._ca,
             clock=context.clock,
             chance=context.chance,
             causes=context.system.causes,

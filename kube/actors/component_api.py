@@ -32,9 +32,9 @@ _PUBLIC_PATHS = ("/healthz", "/livez", "/readyz")
 
 class ComponentHttpsServer:
     def __init__(
-        self, client: TypedClient, metrics: Metrics, clock: Clock, authority: bytes, pair: KeyPair | None
+        self, client: TypedClient, metrics: Metrics, clock: Clock, ca: bytes, pair: KeyPair | None
     ) -> None:
-        """``authority`` is the client CA certificate (PEM). ``pair`` is the serving certificate and key; if
+        """``ca`` is the client CA certificate (PEM). ``pair`` is the serving certificate and key; if
         it is None, a self-signed certificate is used.
         """
         self._current: Callable[[], KeyPair] = (
@@ -45,7 +45,7 @@ class ComponentHttpsServer:
             else lambda: pair
         )
         self._pair = self._current()
-        self._tls = create_server_context(self._pair, authority)
+        self._tls = create_server_context(self._pair, ca)
         self._clock = clock
         self._tasks = TaskOwner("component api")
         self._metrics = metrics

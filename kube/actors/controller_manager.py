@@ -344,20 +344,20 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 informer.add_key_subscriber(source, watch.keys, ref, missed=missed, on_synced=synced)
             return source
 
-        def watch_resource(row: Resource) -> None:
-            if (number := changes.add_watch_for_new_kind(row)) is not None:
+        def watch_resource(resource: Resource) -> None:
+            if (number := changes.add_watch_for_new_kind(resource)) is not None:
                 add_watch_handler(number, changes.watches[number])
 
-        def unwatch_resource(row: Resource) -> None:
-            changes.remove_watch(row)
-            caches.pop(row.storage_prefix, None)
+        def unwatch_resource(resource: Resource) -> None:
+            changes.remove_watch(resource)
+            caches.pop(resource.storage_prefix, None)
 
         sources = [add_watch_handler(number, watch) for number, watch in changes.watches.items()]
         if changes.watches_all_kinds:
             self._on_kind_added[name] = watch_resource
             self._on_kind_removed[name] = unwatch_resource
             known = {watch.kind for watch in changes.watches.values()}
-            for row in self._kinds.served_resources():
-                if row.gvr not in known:  # the CRD was created after the controller
-                    watch_resource(row)
+            for resource in self._kinds.served_resources():
+                if resource.gvr not in known:  # the CRD was created after the controller
+                    watch_resource(resource)
         return sources

@@ -56,9 +56,9 @@ def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> s
     return names if len(names) <= MAX_SUBSET_NAME_LENGTH else f"{crc32(names.encode()):08x}"
 
 
-def new_identity(chance: SeededRandom) -> str:
+def new_identity(rng: SeededRandom) -> str:
     """Returns a leader election identity in upstream's ``HOST_UUID`` format."""
-    return f"{socket.gethostname()}_{chance.uid()}"
+    return f"{socket.gethostname()}_{rng.uid()}"
 
 
 class LeaderElectedRunner(Actor[None]):

@@ -88,11 +88,11 @@ def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell
         if obj is None:
             return _send_messages_in_order(on_synced)
         try:
-            tells = handler(old, new)
+            messages = handler(old, new)
         except Exception:  # noqa: BLE001  # a failure affects only this handler
             _LOG.exception("handler failed", handler=name, key=meta_namespace_key(obj))
             return None
-        return _send_messages_in_order(tells) if tells else None
+        return _send_messages_in_order(messages) if messages else None
 
     return send
 
@@ -109,17 +109,17 @@ def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: 
             found = keys(old, new)
             if not found:  # the common case
                 return None
-            tells = [(ref, key) for key in found]
+            messages = [(ref, key) for key in found]
         except Exception:  # noqa: BLE001  # the receiver logs the error and retries
-            tells = [(ref, missed(old, new))]
-        return _send_messages_in_order(tells)
+            messages = [(ref, missed(old, new))]
+        return _send_messages_in_order(messages)
 
     return send_keys_for_change
 
 
-def _send_messages_in_order(tells: Iterable[Tell]) -> Awaitable[None] | None:
+def _send_messages_in_order(messages: Iterable[Tell]) -> Awaitable[None] | None:
     """Sends messages in order. If a mailbox is full, returns an awaitable that sends the rest."""
-    rest = iter(tells)
+    rest = iter(messages)
     for ref, message in rest:
         try:
             ref.tell(message)
@@ -128,9 +128,9 @@ def _send_messages_in_order(tells: Iterable[Tell]) -> Awaitable[None] | None:
     return None
 
 
-async def _send_with_backpressure(tells: Iterable[Tell]) -> None:
+async def _send_with_backpressure(messages: Iterable[Tell]) -> None:
     """Sends messages in order, waiting whenever a mailbox is full."""
-    for ref, message in tells:
+    for ref, message in messages:
         with contextlib.suppress(ActorStoppedError):  # an actor that has stopped needs no message
             await ref.tell_wait(message)
 

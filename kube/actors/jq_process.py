@@ -51,15 +51,15 @@ class JqProcess:
             is_new = self._process is None
             process = self._process = self._process or _start_subprocess()
             ask = partial(_query_jq_subprocess, process, question, is_new=is_new)
-            answer = b""
+            response = b""
             try:
-                answer = await run_in_thread(ask)
+                response = await run_in_thread(ask)
             finally:
-                if not answer:
+                if not response:
                     await self.aclose()
-            if not answer:
+            if not response:
                 raise TimeoutError
-            return msgspec.json.decode(answer)
+            return msgspec.json.decode(response)
 
     async def aclose(self) -> None:
         process, self._process = self._process, None

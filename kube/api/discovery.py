@@ -85,22 +85,26 @@ class DiscoveryDocuments:
         """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not served."""
         cached = self._get_up_to_date_document_cache().resources
         if (group, version) not in cached:
-            rows = self._discoverable_resources(group, version)
-            if not rows:
+            resources = self._discoverable_resources(group, version)
+            if not resources:
                 return None
             cached[group, version] = meta_v1.APIResourceList(
-                group_version=rows[0].api_version,
+                group_version=resources[0].api_version,
                 resources=tuple(
                     entry
-                    for row in rows
-                    for entry in _build_api_resources(row, has_hash=self._has_hashes or row.is_custom)
+                    for resource in resources
+                    for entry in _build_api_resources(
+                        resource, has_hash=self._has_hashes or resource.is_custom
+                    )
                 ),
             )
         return cached[group, version]
 
     def _discoverable_resources(self, group: str, version: str) -> tuple[Resource, ...]:
         return tuple(
-            row for row in self._table.resources_in_group_version(group, version) if row.discovery_verbs
+            resource
+            for resource in self._table.resources_in_group_version(group, version)
+            if resource.discovery_verbs
         )
 
     def aggregated_document(self, *, core: bool, version: str = "v2") -> AggregatedDiscoveryDocument:
@@ -147,25 +151,25 @@ def _build_api_group(group: GroupInfo) -> meta_v1.APIGroup:
     return meta_v1.APIGroup(name=group.name, versions=versions, preferred_version=versions[0])
 
 
-def _build_api_resources(row: Resource, *, has_hash: bool) -> list[meta_v1.APIResource]:
+def _build_api_resources(resource: Resource, *, has_hash: bool) -> list[meta_v1.APIResource]:
     entries = [
         meta_v1.APIResource(
-            name=row.plural,
-            singular_name=row.singular,
-            namespaced=row.namespaced,
-            kind=row.kind,
-            verbs=row.discovery_verbs,
-            short_names=row.short_names,
-            categories=row.categories,
-            storage_version_hash=row.storage_version_hash if has_hash else "",
+            name=resource.plural,
+            singular_name=resource.singular,
+            namespaced=resource.namespaced,
+            kind=resource.kind,
+            verbs=resource.discovery_verbs,
+            short_names=resource.short_names,
+            categories=resource.categories,
+            storage_version_hash=resource.storage_version_hash if has_hash else "",
         )
     ]
-    for subresource in row.subresources:
-        group, version = _subresource_group_version(row, subresource)
+    for subresource in resource.subresources:
+        group, version = _subresource_group_version(resource, subresource)
         entries.append(
             meta_v1.APIResource(
-                name=f"{row.plural}/{subresource.name}",
-                namespaced=row.namespaced,
+                name=f"{resource.plural}/{subresource.name}",
+                namespaced=resource.namespaced,
                 group=group,
                 version=version,
                 kind=subresource.kind,
@@ -175,41 +179,43 @@ def _build_api_resources(row: Resource, *, has_hash: bool) -> list[meta_v1.APIRe
     return entries
 
 
-def _subresource_group_version(row: Resource, subresource: Subresource) -> tuple[str, str]:
+def _subresource_group_version(resource: Resource, subresource: Subresource) -> tuple[str, str]:
     """Returns the group and version of a subresource's kind, or empty strings if they match the parent resource."""
     home = (subresource.group, subresource.version)
-    return ("", "") if home == row.group_version else home
+    return ("", "") if home == resource.group_version else home
 
 
-def _build_resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
+def _build_resource_discovery(resource: Resource) -> apidiscovery_v2.APIResourceDiscovery:
     return apidiscovery_v2.APIResourceDiscovery(
-        resource=row.plural,
-        response_kind=_response_kind(row),
-        scope="Namespaced" if row.namespaced else "Cluster",
-        singular_resource=row.singular,
-        verbs=row.discovery_verbs,
-        short_names=row.short_names,
-        categories=row.categories,
+        resource=resource.plural,
+        response_kind=_response_kind(resource),
+        scope="Namespaced" if resource.namespaced else "Cluster",
+        singular_resource=resource.singular,
+        verbs=resource.discovery_verbs,
+        short_names=resource.short_names,
+        categories=resource.categories,
         subresources=tuple(
-            _build_subresource_discovery(row, subresource) for subresource in row.subresources
+            _build_subresource_discovery(resource, subresource) for subresource in resource.subresources
         ),
     )
 
 
-def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
+def _response_kind(resource: Resource) -> meta_v1.GroupVersionKind:
     """Returns the resource's ``responseKind`` for discovery. As upstream, the group and version are filled in
     only for custom resources.
     """
-    if row.is_custom and row.stored:
-        return meta_v1.GroupVersionKind(group=row.group, version=row.version, kind=row.kind)
-    return meta_v1.GroupVersionKind(kind=row.kind)
+    if resource.is_custom and resource.stored:
+        return meta_v1.GroupVersionKind(group=resource.group, version=resource.version, kind=resource.kind)
+    return meta_v1.GroupVersionKind(kind=resource.kind)
 
 
 def _build_subresource_discovery(
-    row: Resource, subresource: Subresource
+    resource: Resource, subresource: Subresource
 ) -> apidiscovery_v2.APISubresourceDiscovery:
     home = (subresource.group, subresource.version)
-    group, version = home if row.is_custom and row.stored else _subresource_group_version(row, subresource)
+    group, version = (
+        home if resource.is_custom and resource.stored else _subresource_group_version(resource, subresource)
+    )
     return apidiscovery_v2.APISubresourceDiscovery(
         subresource=subresource.name,
         response_kind=meta_v1.GroupVersionKind(group=group, version=version, kind=subresource.kind),

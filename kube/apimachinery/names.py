@@ -352,6 +352,6 @@ GENERATED_SUFFIX_LENGTH: Final = 5
 GENERATED_PREFIX_MAX: Final = 63 - GENERATED_SUFFIX_LENGTH
 
 
-def generate_name(prefix: str, chance: SeededRandom) -> str:
+def generate_name(prefix: str, rng: SeededRandom) -> str:
     """Returns a name for metadata.generateName: up to 58 characters of the prefix plus five random characters."""
-    return prefix[:GENERATED_PREFIX_MAX] + chance.suffix(GENERATED_SUFFIX_LENGTH)
+    return prefix[:GENERATED_PREFIX_MAX] + rng.suffix(GENERATED_SUFFIX_LENGTH)

@@ -36,10 +36,10 @@ _IN_PROCESS_SOURCE_IP: Final = "127.0.0.1"
 class AuditedBackend:
     """A Backend wrapper that writes each request to the audit log."""
 
-    def __init__(self, backend: DirectBackend, auditor: "Auditor", chance: SeededRandom) -> None:
+    def __init__(self, backend: DirectBackend, auditor: "Auditor", rng: SeededRandom) -> None:
         self._backend = backend
         self._auditor = auditor
-        self._rng = chance
+        self._rng = rng
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
         record = self._begin_audit_record(request, user, manager)
@@ -114,7 +114,7 @@ def _record_request_body(record: "AuditRecord", request: Request) -> None:
     if isinstance(body, Patch):
         record.set_request_patch(body)
     elif body is not None:
-        row = request.resource.subresource(request.subresource) if request.subresource else None
-        record.set_request_object((row or request.resource).objects, body)
+        resource = request.resource.subresource(request.subresource) if request.subresource else None
+        record.set_request_object((resource or request.resource).objects, body)
     elif request.options.delete is not None:
         record.set_delete_options(request.options.delete)

@@ -113,7 +113,7 @@ class ApiServerInstance:
         self,
         store: Store,
         options: ServerOptions,
-        authority: CertificateAuthority,
+        ca: CertificateAuthority,
         *,
         clock: Clock,
         chance: SeededRandom,
@@ -140,11 +140,11 @@ class ApiServerInstance:
         self._host_now = get_non_jumping_clock(clock).now
         self._rng = chance
         self._tasks = tasks
-        self.authority = authority
+        self.authority = ca
         self.front_proxy = front_proxy or CertificateAuthority.create(
             clock.now(), chance.fork("front-proxy"), FRONT_PROXY
         )
-        self._client_authorities = authority.certificate + options.authentication.client_ca
+        self._client_authorities = ca.certificate + options.authentication.client_ca
         self._service_ip = str(ip_network(options.service_range.partition(",")[0])[1])
         """The cluster IP of the `kubernetes` Service, which is the first address in the service range."""
         self.table = stored_resources_table(options.features)
@@ -189,10 +189,10 @@ class ApiServerInstance:
         """The built-in resources that only in-process components can access."""
         if options.features is not LATEST or options.runtime_config:
             self.table.hide(served_paths(options.features, options.runtime_config))
-            self.hidden = frozenset(row.gvr for row in stored if row.gvr not in self.table)
+            self.hidden = frozenset(resource.gvr for resource in stored if resource.gvr not in self.table)
         self.outgoing = OutboundClients(
             self.stores,
-            authority,
+            ca,
             find_kubelet,
             clock=clock,
             chance=chance.fork("service endpoints"),
@@ -231,7 +231,7 @@ class ApiServerInstance:
         self._bootstrap = DefaultObjectBootstrapper(client, add, options.features)
         self._service_addresses = self._create_ip_repair_controller(client)
         self._conversions = TaskOwner("conversions")
-        self._definitions = CrdController(
+        self._crds = CrdController(
             self.stores["apiextensions.k8s.io", "customresourcedefinitions"].storage,
             cache(self._create_crd_installer),
             client,
@@ -240,8 +240,8 @@ class ApiServerInstance:
         )
         self._aggregator = self._create_aggregator(client, add)
         metrics_rest = ExtensionServerRestHandler(self._aggregator.get_extension_server)
-        for row in METRICS:
-            self.registry.install(ResourceHandlers(resource=row, rest=metrics_rest))
+        for resource in METRICS:
+            self.registry.install(ResourceHandlers(resource=resource, rest=metrics_rest))
         self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
         self._follower = PolicyWatcher(self.access.policy, self.transport(loopback_user()), stored, clock)
         self._requests = RequestMetrics(metrics)
@@ -304,8 +304,8 @@ class ApiServerInstance:
         return serving.CrdInstaller(
             self.registry,
             self.factory,
-            lambda definition: conversion_webhook.WebhookConverter(
-                definition, self.outgoing.external_server_client, self._rng
+            lambda crd: conversion_webhook.WebhookConverter(
+                crd, self.outgoing.external_server_client, self._rng
             ),
             self._conversions,
         )
@@ -411,7 +411,7 @@ class ApiServerInstance:
         await hooks.run(PostStartHook.AUTHENTICATION, objects.ensure_authentication_config)
         await hooks.run(PostStartHook.ADDRESSES, self._service_addresses.start_or_retry_in_background)
         await hooks.run(PostStartHook.SERVICE, objects.ensure_service, objects.ensure_endpoints)
-        await hooks.run(PostStartHook.DEFINITIONS, self._definitions.start)
+        await hooks.run(PostStartHook.DEFINITIONS, self._crds.start)
         self._tasks.start(self._run_background_start_hooks(), name="policies")
         self._tasks.start(objects.run_repair_loop(), name="system objects")
         if self._leases is not None:
@@ -450,7 +450,7 @@ class ApiServerInstance:
                 parts.push_async_callback(self._auditor.aclose)
             parts.push_async_callback(self.backend.aclose)
             parts.push_async_callback(self._follower.aclose)
-            parts.push_async_callback(self._definitions.aclose)
+            parts.push_async_callback(self._crds.aclose)
             parts.push_async_callback(self._aggregator.aclose)
             parts.push_async_callback(self._conversions.aclose)
             await self.stop_http()

@@ -61,14 +61,14 @@ class InterceptedCall:
             # Extension servers may return non-API documents.
             metadata = getattr(result.object, "metadata", None)
             name, version = getattr(metadata, "name", ""), getattr(metadata, "resource_version", "")
-        row, part = request.resource, request.subresource
+        resource, part = request.resource, request.subresource
         return LoggedRequest(
             user=self.user,
             agent=self.agent or "",
             verb=request.verb,
-            group=row.group,
-            resource=f"{row.plural}/{part}" if part else row.plural,
-            namespace=request.namespace[:_MAX_LOGGED_LENGTH] if row.namespaced else "",
+            group=resource.group,
+            resource=f"{resource.plural}/{part}" if part else resource.plural,
+            namespace=request.namespace[:_MAX_LOGGED_LENGTH] if resource.namespaced else "",
             name=(name or self.name)[:_MAX_LOGGED_LENGTH],
             status=status,
             changed=result is not None and _changed_stored_state(request, result),
@@ -148,15 +148,15 @@ class ApiRequestInterceptor:
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
         try:
-            answer = await inner(exchange)
+            response = await inner(exchange)
         except ConnectionDroppedError:
             exchange.request.served = False
             return HttpUpgrade(_abort_connection)
         except ApiError as error:
             self._log_unhandled_request(exchange, error.code)
             raise
-        self._log_unhandled_request(exchange, answer.status)
-        return answer
+        self._log_unhandled_request(exchange, response.status)
+        return response
 
     def _log_unhandled_request(self, exchange: RequestState, status: int) -> None:
         info = exchange.info
@@ -271,11 +271,11 @@ class InterceptedBackend:
         interceptor, status = self._interceptor, 0
         faults = interceptor.faults
         try:
-            answer = await (send() if faults is None else faults.disturb(call, send, watch))
+            response = await (send() if faults is None else faults.disturb(call, send, watch))
             status = 200 if call.result is None else success_status_code(call.result)
         except ApiError as error:
             status = 0 if isinstance(error, ConnectionDroppedError) else error.code
             raise
         finally:
             interceptor.log(call.to_log_entry(status), is_outside=call.agent is not None)
-        return answer
+        return response

@@ -48,16 +48,16 @@ class FailureTrackingBackend:
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         return await self.backend.connect(request, user, path)
 
-    async def _track_request(self, request: Request, answer: Awaitable[T]) -> T:
-        self._open[answer] = request
+    async def _track_request(self, request: Request, response: Awaitable[T]) -> T:
+        self._open[response] = request
         try:
-            result = await answer
+            result = await response
         except ApiError as error:
             if not (is_not_found(error) or is_already_exists(error) or is_conflict(error)):
                 self._failed[_describe_request(request)] = request, error.message, is_store_outage(error)
             raise
         finally:
-            del self._open[answer]
+            del self._open[response]
         if self._failed:
             self._failed.pop(_describe_request(request), None)
         return result

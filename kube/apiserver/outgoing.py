@@ -38,7 +38,7 @@ class OutboundClients:
     def __init__(
         self,
         stores: Mapping[tuple[str, str], Store],
-        authority: CertificateAuthority,
+        ca: CertificateAuthority,
         find_kubelet: FindKubelet,
         *,
         clock: Clock,
@@ -48,7 +48,7 @@ class OutboundClients:
         self.entrance: NetworkListener | None = None
         """The listener through which the pod network is reached, if that network is separate from this process's."""
         self._stores = stores
-        self._authority = authority
+        self._ca = ca
         self._find_kubelet = find_kubelet
         self._clock = get_non_jumping_clock(clock)
         self._rng = chance
@@ -75,12 +75,12 @@ class OutboundClients:
     def kubelets(self) -> "remote_kubelets.RemoteKubelets":
         """The client for kubelets in other processes."""
         identity = AutoRenewingKeyPair(
-            partial(self._authority.issue_client_cert, _KUBELET_CLIENT, (MASTERS,)), self._clock.now
+            partial(self._ca.issue_client_cert, _KUBELET_CLIENT, (MASTERS,)), self._clock.now
         )
 
         def current_tls_config() -> "tls.TlsConfig":
             pair = identity()
-            return tls.TlsConfig(ca=self._authority.certificate, certificate=pair.certificate, key=pair.key)
+            return tls.TlsConfig(ca=self._ca.certificate, certificate=pair.certificate, key=pair.key)
 
         async def dial_kubelet(host: str, port: int) -> "socket.socket | None":
             entrance = self.entrance

@@ -134,23 +134,26 @@ class CertificateAuthority:
     keys and serial numbers.
     """
 
-    def __init__(self, pair: KeyPair, chance: SeededRandom) -> None:
+    def __init__(self, pair: KeyPair, rng: SeededRandom) -> None:
         """Loads an existing CA. Raises ValueError if its key is neither ECDSA nor RSA."""
         self._certificate = x509.load_pem_x509_certificate(pair.certificate)
         key = serialization.load_pem_private_key(pair.key, password=None)
         if not isinstance(key, _PrivateKey):
             raise ValueError("the certificate authority's key is neither ECDSA nor RSA")  # noqa: TRY004  # bad file content, not a caller's type error
         self._key = key
-        self._rng = chance
+        self._rng = rng
         self.pair = pair
 
     @classmethod
     def create(
-        cls, now: float, chance: SeededRandom, common_name: str = CLUSTER_CA_NAME
-    ) -> "CertificateAuthority":  # noqa: ARG003  # `now` is unused, but existing callers pass it
+        cls,
+        now: float,  # noqa: ARG003  # unused, but existing callers pass it
+        rng: SeededRandom,
+        common_name: str = CLUSTER_CA_NAME,
+    ) -> "CertificateAuthority":
         """Creates a new CA that never expires."""
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
-        return cls(_create_self_signed(name, _generate_private_key(chance), chance), chance)
+        return cls(_create_self_signed(name, _generate_private_key(rng), rng), rng)
 
     def renew(self) -> "CertificateAuthority":
         """Returns this CA with a non-expiring certificate. The name and key are unchanged, so issued
@@ -245,21 +248,21 @@ class CertificateAuthority:
         )
 
 
-def generate_token_signing_key(chance: SeededRandom) -> bytes:
+def generate_token_signing_key(rng: SeededRandom) -> bytes:
     """Generates a private key for signing service account tokens, in PEM format."""
-    return _generate_private_key(chance).private_bytes(
+    return _generate_private_key(rng).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
-def _generate_private_key(chance: SeededRandom) -> ec.EllipticCurvePrivateKey:
+def _generate_private_key(rng: SeededRandom) -> ec.EllipticCurvePrivateKey:
     """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias negligible."""
-    return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_CURVE_ORDER - 1) + 1, _CURVE)
+    return ec.derive_private_key(int.from_bytes(rng.token(40), "big") % (_CURVE_ORDER - 1) + 1, _CURVE)
 
 
-def _create_self_signed(name: x509.Name, key: _PrivateKey, chance: SeededRandom) -> KeyPair:
+def _create_self_signed(name: x509.Name, key: _PrivateKey, rng: SeededRandom) -> KeyPair:
     builder = (
-        _new_certificate_builder(name, key, chance)
+        _new_certificate_builder(name, key, rng)
         .issuer_name(name)
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
         .add_extension(_default_key_usage(sign_certificates=True), critical=True)
@@ -269,11 +272,11 @@ def _create_self_signed(name: x509.Name, key: _PrivateKey, chance: SeededRandom)
 
 
 def _new_certificate_builder(
-    subject: x509.Name, key: _PrivateKey, chance: SeededRandom
+    subject: x509.Name, key: _PrivateKey, rng: SeededRandom
 ) -> x509.CertificateBuilder:
     """Returns a certificate builder with no issuer or validity period set yet."""
     builder = x509.CertificateBuilder().subject_name(subject).public_key(key.public_key())
-    return builder.serial_number(_random_serial_number(chance))
+    return builder.serial_number(_random_serial_number(rng))
 
 
 def _sign_certificate(
@@ -298,9 +301,9 @@ def _sign_certificate(
     raise errors[0]
 
 
-def _random_serial_number(chance: SeededRandom) -> int:
+def _random_serial_number(rng: SeededRandom) -> int:
     """Returns a random certificate serial number. RFC 5280 requires it to be positive and at most 159 bits long."""
-    return chance.getrandbits(158) | 1
+    return rng.getrandbits(158) | 1
 
 
 def _default_key_usage(*, sign_certificates: bool) -> x509.KeyUsage:

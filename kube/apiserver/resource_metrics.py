@@ -140,8 +140,8 @@ class SummaryFetcher:
             except (RuntimeServiceError, ApiError):
                 continue
             found[name] = None if page is None else _DECODER.decode(page[1])
-        answers = await asyncio.gather(*map(self._fetch_remote_summary, others))
-        found.update(zip(others, answers, strict=True))
+        responses = await asyncio.gather(*map(self._fetch_remote_summary, others))
+        found.update(zip(others, responses, strict=True))
         return {name: summary for name, summary in found.items() if summary is not None}
 
     async def _fetch_remote_summary(self, node: str) -> KubeletStatsSummary | None:
@@ -149,10 +149,10 @@ class SummaryFetcher:
         request.mark_body_complete()
         try:
             async with self._request_slots, asyncio.timeout(KUBELET_TIMEOUT_SECONDS):
-                answer = await self._remote().proxy_request(request, node, _STATS_SUMMARY_PATH)
-                if not isinstance(answer, HttpResponse) or answer.status != 200:
+                response = await self._remote().proxy_request(request, node, _STATS_SUMMARY_PATH)
+                if not isinstance(response, HttpResponse) or response.status != 200:
                     return None
-                body = answer.body
+                body = response.body
                 if isinstance(body, AsyncGenerator):
                     body = b"".join([piece async for piece in body])
                 return _DECODER.decode(body) if isinstance(body, bytes) else None

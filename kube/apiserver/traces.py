@@ -36,9 +36,9 @@ async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) ->
     with tracer.trace_external_request(
         _APISERVER_SERVICE_NAME, name, attributes, headers=request.headers, trusted=trusted
     ) as found:
-        answer = await inner(exchange)
-        found["http.response.status_code"] = answer.status
-        return answer
+        response = await inner(exchange)
+        found["http.response.status_code"] = response.status
+        return response
 
 
 def _span_name(info: RequestInfo) -> str:

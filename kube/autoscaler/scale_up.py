@@ -145,9 +145,9 @@ _SCORER_BY_EXPANDER: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
 
 
 def choose_best_option(
-    options: Sequence[ScaleUpOption], expanders: Iterable[str], chance: random.Random
+    options: Sequence[ScaleUpOption], expanders: Iterable[str], rng: random.Random
 ) -> ScaleUpOption:
     for score in map(_SCORER_BY_EXPANDER.__getitem__, expanders):
         best = min(map(score, options))
         options = [option for option in options if score(option) == best]
-    return chance.choice(options)
+    return rng.choice(options)

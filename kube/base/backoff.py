@@ -43,9 +43,9 @@ class BackoffState:
 
     __slots__ = ("_backoff", "_rng", "attempts")
 
-    def __init__(self, backoff: Backoff, chance: random.Random | None = None) -> None:
+    def __init__(self, backoff: Backoff, rng: random.Random | None = None) -> None:
         self._backoff = backoff
-        self._rng = chance
+        self._rng = rng
         self.attempts = 0
 
     def next(self) -> float:

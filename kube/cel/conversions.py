@@ -65,7 +65,7 @@ def _build_conversion_overloads() -> list[Overload]:
     }
     truth = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True)
     truth |= dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False)
-    rows: list[tuple[str, Type, Type, Callable[[Any], Any]]] = [
+    overloads: list[tuple[str, Type, Type, Callable[[Any], Any]]] = [
         ("bool", STRING, BOOL, arithmetic.build_from_string_converter(truth.get, "bool")),
         ("bytes", STRING, BYTES, str.encode),
         ("double", INT, DOUBLE, float),
@@ -106,7 +106,7 @@ def _build_conversion_overloads() -> list[Overload]:
         ("uint", INT, UINT, arithmetic.check_uint64),
         ("uint", STRING, UINT, arithmetic.build_from_string_converter(parse_uint, "uint")),
     ]
-    rows += [(str(kind).removesuffix("64"), kind, kind, _identity) for kind in names]
+    overloads += [(str(kind).removesuffix("64"), kind, kind, _identity) for kind in names]
     return [
         Overload(
             name,
@@ -117,7 +117,7 @@ def _build_conversion_overloads() -> list[Overload]:
             cost=_string_copy_cost if {source, target} == {STRING, BYTES} else 1,
         )
         for name, source, target, call in sorted(
-            rows, key=lambda row: (row[0], names[row[1]] != names[row[2]])
+            overloads, key=lambda row: (row[0], names[row[1]] != names[row[2]])
         )
     ]
 

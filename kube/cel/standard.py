@@ -112,13 +112,15 @@ def _build_arithmetic_overloads() -> list[Overload]:
         ("_/_", "divide", arithmetic.divide, arithmetic.divide_unsigned),
         ("_%_", "modulo", arithmetic.modulo, arithmetic.modulo_unsigned),
     )
-    rows = [Overload(sign, f"{verb}_double", (DOUBLE, DOUBLE), DOUBLE, call) for sign, verb, call in double]
+    overloads = [
+        Overload(sign, f"{verb}_double", (DOUBLE, DOUBLE), DOUBLE, call) for sign, verb, call in double
+    ]
     for sign, verb, call, unsigned in signed:
-        rows.append(Overload(sign, f"{verb}_int64", (INT, INT), INT, call))
-        rows.append(
+        overloads.append(Overload(sign, f"{verb}_int64", (INT, INT), INT, call))
+        overloads.append(
             Overload(sign, f"{verb}_uint64", (UINT, UINT), UINT, arithmetic.wrap_unsigned_operation(unsigned))
         )
-    return rows
+    return overloads
 
 
 def _time_getter_overloads() -> list[Overload]:
@@ -140,23 +142,23 @@ def _time_getter_overloads() -> list[Overload]:
         ("getMilliseconds", "milliseconds", times.get_milliseconds),
     ]
     units = {"hours": 3600 * 10**9, "minutes": 60 * 10**9, "seconds": 10**9, "milliseconds": 10**6}
-    rows = []
+    overloads = []
     for name, part, get in parts:
         zoned = "timestamp_to_seconds_tz" if part == "seconds" else f"timestamp_to_{part}_with_tz"
-        rows.append(Overload(name, f"timestamp_to_{part}", (TIMESTAMP,), INT, get, member=True))
-        rows.append(Overload(name, zoned, (TIMESTAMP, STRING), INT, get, member=True))
+        overloads.append(Overload(name, f"timestamp_to_{part}", (TIMESTAMP,), INT, get, member=True))
+        overloads.append(Overload(name, zoned, (TIMESTAMP, STRING), INT, get, member=True))
         if part in units:
             count = times.build_duration_getter(units[part])
-            rows.append(Overload(name, f"duration_to_{part}", (DURATION,), INT, count, member=True))
-    return rows
+            overloads.append(Overload(name, f"duration_to_{part}", (DURATION,), INT, count, member=True))
+    return overloads
 
 
 def _size_overloads() -> list[Overload]:
-    rows = []
+    overloads = []
     for kind, name in ((BYTES, "bytes"), (_LIST, "list"), (_MAP, "map"), (STRING, "string")):
-        rows.append(Overload("size", f"size_{name}", (kind,), INT, len))
-        rows.append(Overload("size", f"{name}_size", (kind,), INT, len, member=True))
-    return rows
+        overloads.append(Overload("size", f"size_{name}", (kind,), INT, len))
+        overloads.append(Overload("size", f"{name}_size", (kind,), INT, len, member=True))
+    return overloads
 
 
 def _in_list(value: Any, elements: list[Any]) -> bool:

@@ -63,12 +63,12 @@ def add(kubeconfig: Path | None, **fields: Any) -> None:
 @output_option
 def list_(kubeconfig: Path | None, output: str) -> None:
     """List the rules and their hit counts."""
-    answer, first = call_testbench(kubeconfig, "GET", "faults"), ("id", "hits", "action")
+    response, first = call_testbench(kubeconfig, "GET", "faults"), ("id", "hits", "action")
     rows = (
         [*(str(rule.pop(key)) for key in first), " ".join(f"{key}={value}" for key, value in rule.items())]
-        for rule in json.loads(answer)
+        for rule in json.loads(response)
     )
-    click.echo(answer.decode() if output == "json" else format_table((*first, "settings"), rows))
+    click.echo(response.decode() if output == "json" else format_table((*first, "settings"), rows))
 
 
 @fault.command()
@@ -101,10 +101,10 @@ def requests(
     elif role:
         click.echo(call_testbench(kubeconfig, "GET", "role", {"name": role, **who}), nl=False)
     else:
-        answer = call_testbench(kubeconfig, "GET", "requests", {"writes": str(writes).lower(), **who})
+        response = call_testbench(kubeconfig, "GET", "requests", {"writes": str(writes).lower(), **who})
         columns = ("user", "agent", "verb", "resource", "namespace", "name", "status", "changed")
-        rows = ([str(each[key]) for key in columns] for each in json.loads(answer)["items"])
-        click.echo(answer.decode() if output == "json" else format_table(columns, rows))
+        rows = ([str(each[key]) for key in columns] for each in json.loads(response)["items"])
+        click.echo(response.decode() if output == "json" else format_table(columns, rows))
 
 
 @click.command()
@@ -160,7 +160,7 @@ def call_testbench(
             await transport.aclose()
 
     try:
-        status, answer = run(send())
+        status, response = run(send())
     except ConfigNotFoundError as error:
         raise CommandError(f"{error}; start a cluster first: kube up --test-bench") from None
     except KubeconfigError as error:
@@ -168,9 +168,9 @@ def call_testbench(
     except ApiError as error:
         raise CommandError(error.message) from None
     if status == 200:
-        return answer
+        return response
     try:
-        message = json.loads(answer)["message"]
+        message = json.loads(response)["message"]
     except (ValueError, KeyError):
         message = f"the server has no test bench (status {status}): start it with kube up --test-bench"
     raise CommandError(message)

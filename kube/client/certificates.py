@@ -87,15 +87,15 @@ def validity_period(certificate: str) -> tuple[float, float]:
     return leaf.not_before, leaf.not_after
 
 
-def compute_renewal_time(certificate: str, chance: SeededRandom) -> float:
+def compute_renewal_time(certificate: str, rng: SeededRandom) -> float:
     """Returns the time at which to renew the certificate, in seconds since the epoch."""
     begin, end = validity_period(certificate)
-    return begin + (end - begin) * chance.uniform(*_RENEWAL_WINDOW)
+    return begin + (end - begin) * rng.uniform(*_RENEWAL_WINDOW)
 
 
-async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
+async def _wait_until_renewal(certificate: str, clock: Clock, rng: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
-    due = compute_renewal_time(certificate, chance)
+    due = compute_renewal_time(certificate, rng)
     # If this clock lags behind the signer's, it may be before notBefore from the start. A new certificate
     # would not help then, so renew early only if the clock goes back even further.
     begin = min(validity_period(certificate)[0], clock.now() - _MAX_SLEEP_SECONDS)

@@ -22,7 +22,7 @@ class CustomResourceTracker:
 
     def served_resources(self) -> "tuple[CustomResource, ...]":
         """Returns one resource for each served kind."""
-        return tuple(rows[0] for rows in self._resources_by_crd.values())
+        return tuple(resources[0] for resources in self._resources_by_crd.values())
 
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
@@ -32,24 +32,24 @@ class CustomResourceTracker:
 
         A kind with several versions is represented by one of them.
         """
-        definition = new or old
-        assert definition is not None
-        name = definition.metadata.name
+        crd = new or old
+        assert crd is not None
+        name = crd.metadata.name
         before = self._resources_by_crd.pop(name, ())
-        for row in before:
-            self._table.remove(*row.gvr)
+        for resource in before:
+            self._table.remove(*resource.gvr)
         after: tuple[CustomResource, ...] = ()
         if new is not None and definitions.is_crd_served(new):
             after = tuple(
-                row
-                for row in definitions.iter_served_custom_resources(new)
-                if self._table.get(*row.gvr) is None
+                resource
+                for resource in definitions.iter_served_custom_resources(new)
+                if self._table.get(*resource.gvr) is None
             )
-            for row in after:
-                self._table.add(row)
+            for resource in after:
+                self._table.add(resource)
         if after:
             self._resources_by_crd[name] = after
-        gone, come = (next(iter(rows), None) for rows in (before, after))
+        gone, come = (next(iter(resources), None) for resources in (before, after))
         if gone is not None and come is not None and gone.gvk == come.gvk:
             return None, None
         return gone, come

@@ -90,7 +90,7 @@ class EventBroadcaster:
         self,
         client: TypedClient,
         clock: Clock,
-        chance: SeededRandom,
+        rng: SeededRandom,
         *,
         metrics: Metrics | None = None,
         max_queued: int = MAX_QUEUED,
@@ -99,8 +99,8 @@ class EventBroadcaster:
         self._clients: dict[str, TypedClient] = {}
         """Maps a host name to the client that writes its events, for hosts that have their own credentials."""
         self.clock = clock
-        self.chance = chance
-        self._names = EventNameGenerator(chance)
+        self.chance = rng
+        self._names = EventNameGenerator(rng)
         self._max_queued = max_queued
         self._correlator = EventCorrelator()
         self._queue: deque[_EventRecord] = deque()

@@ -78,11 +78,11 @@ class EventNameGenerator:
     chronologically.
     """
 
-    def __init__(self, chance: SeededRandom) -> None:
-        self._rng = chance
+    def __init__(self, rng: SeededRandom) -> None:
+        self._rng = rng
         # Add a random offset to the timestamps in event names. Otherwise, components that share a simulated
         # clock would generate identical names.
-        self._offset = chance.randrange(1_000_000)
+        self._offset = rng.randrange(1_000_000)
         self._last = 0
 
     def next(self, name: str, now: float) -> str:

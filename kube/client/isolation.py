@@ -62,7 +62,7 @@ class CopyingTransport:
         # Occasionally let other tasks run. Do so after the call, so that requests keep their order.
         must_yield = not self._calls % _CALLS_PER_YIELD
         try:
-            answer = await self._inner.call(_copy_request(request))
+            response = await self._inner.call(_copy_request(request))
         except ApiError as error:
             if must_yield:
                 await asyncio.sleep(0)
@@ -71,14 +71,14 @@ class CopyingTransport:
             raise
         if must_yield:
             await asyncio.sleep(0)
-        if isinstance(answer, ObjectList):
+        if isinstance(response, ObjectList):
             return ObjectList(
-                tuple(map(deep_copy, answer.items)),
-                answer.resource_version,
-                answer.continue_,
-                answer.remaining_item_count,
+                tuple(map(deep_copy, response.items)),
+                response.resource_version,
+                response.continue_,
+                response.remaining_item_count,
             )
-        return deep_copy(answer)
+        return deep_copy(response)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         await asyncio.sleep(0)

@@ -59,21 +59,21 @@ def resolve_resource(resources: ResourceTable, kind: Kind[Any]) -> Resource:
         raise TypeError(
             f'pass a group, a version and a plural, as in ("apps", "v1", "deployments"), not {kind!r}'
         )
-    row = resources.get(*kind)
-    if row is None:
+    resource = resources.get(*kind)
+    if resource is None:
         raise LookupError(f"the resource table has no {'/'.join(part for part in kind if part)}")
-    return row
+    return resource
 
 
 def resource_for_kind(resources: ResourceTable, api_version: str, kind: str) -> Resource:
     """Returns the resource for an apiVersion and kind. Raises LookupError if the table does not have it."""
-    row = resources.by_api_version(api_version, kind)
-    if row is None:
+    resource = resources.by_api_version(api_version, kind)
+    if resource is None:
         near = get_close_matches(kind.lower(), [each.kind.lower() for each in resources], 1)
         meant = [resources.resolve(each)[0] for each in near]
         hint = "".join(f": did you mean {each.kind} of {each.api_version}?" for each in meant)
         raise LookupError(f"the resource table has no kind {kind} of {api_version}{hint}")
-    return row
+    return resource
 
 
 def _resolve_resource_name(resources: ResourceTable, name: str) -> Resource:
@@ -81,9 +81,13 @@ def _resolve_resource_name(resources: ResourceTable, name: str) -> Resource:
     or ``.VERSION.GROUP``.
     """
     word, _, place = name.lower().partition(".")
-    for row in resources.resolve(word):
-        if place in ("", row.group, f"{row.version}.{row.group}"):
-            return row
-    names = [each for row in resources for each in (row.plural, row.kind.lower(), row.group_resource)]
+    for resource in resources.resolve(word):
+        if place in ("", resource.group, f"{resource.version}.{resource.group}"):
+            return resource
+    names = [
+        each
+        for resource in resources
+        for each in (resource.plural, resource.kind.lower(), resource.group_resource)
+    ]
     hint = "".join(f': did you mean "{near}"?' for near in get_close_matches(name.lower(), names, 1))
     raise LookupError(f'the server doesn\'t have a resource type "{name}"{hint}')

@@ -107,11 +107,11 @@ def warn_of_unknown_keys(obj: Any) -> None:
         _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
 
 
-def warn_about_unknown_fields(answers: Iterable[str], written: Any) -> None:
+def warn_about_unknown_fields(responses: Iterable[str], written: Any) -> None:
     """Turns the server's unknown-field warnings into Python warnings that suggest the correct field name.
     ``written`` is the stored object.
     """
-    for why in answers:
+    for why in responses:
         if unknown := _UNKNOWN_FIELD_PATTERN.search(why):
             _warn_at_user_call_site(
                 f"{written.kind} is written without the {unknown[0]}{_suggest_field_name(type(written), unknown[1])}"

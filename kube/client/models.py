@@ -38,8 +38,8 @@ def to_manifest(model: Any) -> dict[str, Any]:
     tree: dict[str, Any] = to_builtins(model)
     if parts := _CLASS_NAME.fullmatch(type(model).__name__):
         prefix, version, kind = parts.groups("")
-        for row in build_builtin_resource_table():
-            is_group = (row.group or "core").startswith(prefix.lower())
-            if is_group and (row.version, row.kind) == (version.lower(), kind):
-                return {"apiVersion": row.api_version, "kind": kind, **tree}
+        for resource in build_builtin_resource_table():
+            is_group = (resource.group or "core").startswith(prefix.lower())
+            if is_group and (resource.version, resource.kind) == (version.lower(), kind):
+                return {"apiVersion": resource.api_version, "kind": kind, **tree}
     return tree

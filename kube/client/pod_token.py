@@ -20,11 +20,11 @@ async def request_pod_token(
         expiration_seconds=projection.expiration_seconds,
         bound_object_ref=BoundObjectReference(kind="Pod", api_version="v1", name=meta.name, uid=meta.uid),
     )
-    answer: TokenRequest = await client.create_subresource(
+    response: TokenRequest = await client.create_subresource(
         ServiceAccount,
         pod.spec.service_account_name,
         "token",
         TokenRequest(spec=spec),
         namespace=meta.namespace,
     )
-    return answer.status
+    return response.status

@@ -351,10 +351,10 @@ class TypedClient:
     def resource(self, kind: Kind[Any]) -> Resource:
         """Returns the resource for a kind. Raises LookupError if it is not in the client's resource table."""
         if isinstance(kind, type):
-            row = self._resources_by_type.get(kind)
-            if row is None:
-                row = self._resources_by_type[kind] = resolve_resource(self.resources, kind)
-            return row
+            api_resource = self._resources_by_type.get(kind)
+            if api_resource is None:
+                api_resource = self._resources_by_type[kind] = resolve_resource(self.resources, kind)
+            return api_resource
         return resolve_resource(self.resources, kind)
 
     async def discover(self, kind: Kind[Any]) -> Resource:
@@ -365,11 +365,11 @@ class TypedClient:
         """Looks up an object's resource, and caches it in ``_resources_by_type`` for built-in types. Raises
         LookupError.
         """
-        row = resource_for_kind(self.resources, obj.api_version, obj.kind)
+        resource = resource_for_kind(self.resources, obj.api_version, obj.kind)
         # Custom kinds share one Python type, so they can't be cached by type.
-        if not row.is_custom and row.type is type(obj):
-            self._resources_by_type[type(obj)] = row
-        return row
+        if not resource.is_custom and resource.type is type(obj):
+            self._resources_by_type[type(obj)] = resource
+        return resource
 
     def _resolve_namespace(self, resource: Resource, namespace: str | None) -> str:
         return namespace or self.namespace if resource.namespaced else ""

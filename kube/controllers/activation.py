@@ -52,8 +52,8 @@ def _is_kwok_node(node: Any) -> bool:
     return "kwok.x-k8s.io/node" in node.metadata.annotations
 
 
-def _is_kwok_crd(definition: Any) -> bool:
-    return bool(definition.spec.group == "kwok.x-k8s.io")
+def _is_kwok_crd(crd: Any) -> bool:
+    return bool(crd.spec.group == "kwok.x-k8s.io")
 
 
 def _has_csi_driver(volume: Any) -> bool:

@@ -192,6 +192,6 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
 
 
 def register_cache_gauges(metrics: Metrics, controller: str, listers: Listers) -> None:
-    for row in GAUGES_BY_CONTROLLER.get(controller, ()):
-        read = partial(row.read, listers.lister(row.kind))
-        metrics.register_callback(row.name, row.text, read, labels=row.labels)
+    for gauge in GAUGES_BY_CONTROLLER.get(controller, ()):
+        read = partial(gauge.read, listers.lister(gauge.kind))
+        metrics.register_callback(gauge.name, gauge.text, read, labels=gauge.labels)

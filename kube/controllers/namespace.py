@@ -136,7 +136,7 @@ def estimate_grace_period(pods: Iterable[Pod], deleted_at: float, now: float) ->
 
 
 def summarize_remaining_objects(
-    row: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int
+    resource: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int
 ) -> RemainingContent:
     """Summarizes the objects of one resource that remain after a deletion pass."""
     if not items:
@@ -147,9 +147,9 @@ def summarize_remaining_objects(
         if finalizers:
             estimate = FINALIZER_ESTIMATE_SECONDS
         else:
-            of = f"{row.api_version if row.group else '/' + row.version}, Resource={row.plural}"
+            of = f"{resource.api_version if resource.group else '/' + resource.version}, Resource={resource.plural}"
             errors = (f"unexpected items still remain in namespace: {namespace} for gvr: {of}",)
-    return RemainingContent({f"{row.plural}.{row.group}": len(items)}, finalizers, estimate, errors)
+    return RemainingContent({f"{resource.plural}.{resource.group}": len(items)}, finalizers, estimate, errors)
 
 
 def compute_retry_delay(estimate: int, attempt: int) -> float:
@@ -224,23 +224,27 @@ class NamespaceController:
         pods fails, the other objects are deleted anyway.
         """
         extensions, unknown = await extension_kinds.discover_extension_resources(self._client)
-        rows = [
-            row
-            for row in (*self._client.resources.list_storage_version_resources(), *extensions)
-            if row.namespaced and {"delete", "list"} <= set(row.verbs)
+        resources = [
+            resource
+            for resource in (*self._client.resources.list_storage_version_resources(), *extensions)
+            if resource.namespaced and {"delete", "list"} <= set(resource.verbs)
         ]
-        pods = [row for row in rows if (row.group, row.plural) == PODS]
+        pods = [resource for resource in resources if (resource.group, resource.plural) == PODS]
         remains = RemainingContent(
             estimate=FINALIZER_ESTIMATE_SECONDS if unknown else 0, unknown=tuple(unknown)
         )
         remains += await self._delete_resources(namespace, pods)
         if remains.resources:
             return remains
-        return remains + await self._delete_resources(namespace, [row for row in rows if row not in pods])
+        return remains + await self._delete_resources(
+            namespace, [resource for resource in resources if resource not in pods]
+        )
 
-    async def _delete_resources(self, namespace: Namespace, rows: Sequence[Resource]) -> RemainingContent:
+    async def _delete_resources(
+        self, namespace: Namespace, resources: Sequence[Resource]
+    ) -> RemainingContent:
         results = await self._environment.gather(
-            [partial(self._delete_objects_of_resource, namespace, row) for row in rows]
+            [partial(self._delete_objects_of_resource, namespace, resource) for resource in resources]
         )
         total = NO_REMAINING_CONTENT
         for result in results:
@@ -249,29 +253,31 @@ class NamespaceController:
                 total += RemainingContent(errors=(str(result),)) if isinstance(result, Exception) else result
         return total
 
-    async def _delete_objects_of_resource(self, namespace: Namespace, row: Resource) -> RemainingContent:
+    async def _delete_objects_of_resource(self, namespace: Namespace, resource: Resource) -> RemainingContent:
         name = namespace.metadata.name
         with ignoring_errors(is_not_found):  # the resource may have stopped being served
-            if items := await self._list_objects(row, name):
-                await self._delete_items(row, name, items)
-                left = await self._list_objects(row, name)
+            if items := await self._list_objects(resource, name):
+                await self._delete_items(resource, name, items)
+                left = await self._list_objects(resource, name)
                 deleted_at = namespace.metadata.deletion_timestamp
                 assert deleted_at is not None
-                pods = items if (row.group, row.plural) == PODS else ()
+                pods = items if (resource.group, resource.plural) == PODS else ()
                 estimate = estimate_grace_period(pods, to_seconds(deleted_at), self._environment.now())
-                return summarize_remaining_objects(row, name, left, estimate)
+                return summarize_remaining_objects(resource, name, left, estimate)
         return NO_REMAINING_CONTENT
 
-    async def _list_objects(self, row: Resource, namespace: str) -> Sequence[Any]:
-        return (await self._client.list(row, namespace=namespace)).items
+    async def _list_objects(self, resource: Resource, namespace: str) -> Sequence[Any]:
+        return (await self._client.list(resource, namespace=namespace)).items
 
-    async def _delete_items(self, row: Resource, namespace: str, items: Sequence[HasMetadata]) -> None:
-        if "deletecollection" in row.verbs:
-            await self._client.delete_collection(row, namespace=namespace, propagation_policy="Background")
+    async def _delete_items(self, resource: Resource, namespace: str, items: Sequence[HasMetadata]) -> None:
+        if "deletecollection" in resource.verbs:
+            await self._client.delete_collection(
+                resource, namespace=namespace, propagation_policy="Background"
+            )
             return
         for item in items:
             with ignoring_errors(is_not_found, is_method_not_supported):
-                await self._client.delete(row, item.metadata.name, namespace=namespace)
+                await self._client.delete(resource, item.metadata.name, namespace=namespace)
 
     async def _write_conditions(self, namespace: Namespace, remains: RemainingContent) -> Namespace:
         held = namespace.status.conditions

@@ -56,18 +56,22 @@ _DEVICE_CLASS_RESOURCE: Final = ("resource.k8s.io", "deviceclasses")
 REQUIRED_VERBS: Final = {"create", "delete", "list", "watch"}
 
 
-def can_be_limited_by_quota(row: Resource) -> bool:
-    return row.namespaced and set(row.verbs) >= REQUIRED_VERBS and (row.group, row.plural) not in IGNORED
+def can_be_limited_by_quota(resource: Resource) -> bool:
+    return (
+        resource.namespaced
+        and set(resource.verbs) >= REQUIRED_VERBS
+        and (resource.group, resource.plural) not in IGNORED
+    )
 
 
 def compute_usage_tracked_by_quota(
-    quota: ResourceQuota, row: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
+    quota: ResourceQuota, resource: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
 ) -> Amounts:
     """Returns the part of an object's usage that the quota tracks."""
-    names = matching_quota_names(row, quota.spec.hard, extended)
+    names = matching_quota_names(resource, quota.spec.hard, extended)
     if not names or not matches_scopes(quota, obj):
         return {}
-    used = compute_object_quota_usage(row, obj, now, extended)
+    used = compute_object_quota_usage(resource, obj, now, extended)
     return {name: used[name] for name in names if name in used}
 
 
@@ -93,51 +97,53 @@ class ResourceQuotaController:
         """The quotas that have not changed since their last recount, and so need no further recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = self._client.resources.list_storage_version_resources()
-        others = [watch for row in rows if (watch := self.watch_of(row)) is not None]
+        resources = self._client.resources.list_storage_version_resources()
+        others = [watch for resource in resources if (watch := self.watch_of(resource)) is not None]
         classes = [
-            Watch(row.gvr, self._on_device_class_change)
-            for row in rows
-            if (row.group, row.plural) == _DEVICE_CLASS_RESOURCE
+            Watch(resource.gvr, self._on_device_class_change)
+            for resource in resources
+            if (resource.group, resource.plural) == _DEVICE_CLASS_RESOURCE
         ]
         for watch in classes:
             self._classes = self._listers.lister(watch.kind)
         return (Watch(ResourceQuota, own_key), *classes, *others)
 
-    def watch_of(self, row: Resource) -> Watch[Any] | None:
-        if not can_be_limited_by_quota(row):
+    def watch_of(self, resource: Resource) -> Watch[Any] | None:
+        if not can_be_limited_by_quota(resource):
             return None
-        self._resources[row.gvr] = row
-        return Watch(row.gvr, partial(self._keys_for_object, row))
+        self._resources[resource.gvr] = resource
+        return Watch(resource.gvr, partial(self._keys_for_object, resource))
 
-    def forget_kind(self, row: Resource) -> None:
-        self._resources.pop(row.gvr, None)
+    def forget_kind(self, resource: Resource) -> None:
+        self._resources.pop(resource.gvr, None)
 
     def _keys_for_object(
-        self, row: Resource, old: HasMetadata | None, new: HasMetadata | None
+        self, resource: Resource, old: HasMetadata | None, new: HasMetadata | None
     ) -> Iterable[str]:
         """Records the usage that was freed because an object was deleted, shrank or terminated. Returns the
         keys of the affected quotas.
         """
         if old is None:
             if new is not None and self._idle_quotas:
-                self._schedule_recount_after_add(row, new)
+                self._schedule_recount_after_add(resource, new)
             return ()
         quotas = self._quotas.list(namespace=old.metadata.namespace)
         for quota in quotas:
             self._schedule_recount_when_overdue(quota, new)
         return [
-            meta_namespace_key(quota) for quota in quotas if self._record_released_usage(quota, row, old, new)
+            meta_namespace_key(quota)
+            for quota in quotas
+            if self._record_released_usage(quota, resource, old, new)
         ]
 
-    def _schedule_recount_after_add(self, row: Resource, new: HasMetadata) -> None:
+    def _schedule_recount_after_add(self, resource: Resource, new: HasMetadata) -> None:
         """Schedules a recount of quota usage after an object is added. The previous count may have missed the
         object, because it was not cached yet.
         """
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
             if key in self._idle_quotas and matching_quota_names(
-                row, quota.spec.hard, self._get_extended_resources(row)
+                resource, quota.spec.hard, self._get_extended_resources(resource)
             ):
                 self._idle_quotas.remove(key)
                 self._environment.enqueue_after(key, RECOUNT_DELAY)
@@ -154,8 +160,8 @@ class ResourceQuotaController:
                     self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
         return ()
 
-    def _get_extended_resources(self, row: Resource) -> ExtendedResourceInfo:
-        if self._classes is None or not is_resource_claim(row):
+    def _get_extended_resources(self, resource: Resource) -> ExtendedResourceInfo:
+        if self._classes is None or not is_resource_claim(resource):
             return UNKNOWN
         return ExtendedResourceInfo(extended_resources_by_class(self._classes.list()))
 
@@ -168,18 +174,20 @@ class ResourceQuotaController:
             self._environment.enqueue_after(meta_namespace_key(quota), left + _DEADLINE_MARGIN_SECONDS)
 
     def _record_released_usage(
-        self, quota: ResourceQuota, row: Resource, old: Any, new: HasMetadata | None
+        self, quota: ResourceQuota, resource: Resource, old: Any, new: HasMetadata | None
     ) -> bool:
         now = self._environment.now()
-        extended = self._get_extended_resources(row)
+        extended = self._get_extended_resources(resource)
         # A ResourceClaim generated for a pod's extended resources is counted together with that pod. Its own
         # share is unknown here, so recount the quota.
         if extended.resources and get_extended_claim_owner_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
-        freed = compute_usage_tracked_by_quota(quota, row, old, now, extended)
+        freed = compute_usage_tracked_by_quota(quota, resource, old, now, extended)
         after = (
-            {} if new is None or not freed else compute_usage_tracked_by_quota(quota, row, new, now, extended)
+            {}
+            if new is None or not freed
+            else compute_usage_tracked_by_quota(quota, resource, new, now, extended)
         )
         less = {
             name: value - after.get(name, 0) for name, value in freed.items() if value > after.get(name, 0)
@@ -202,7 +210,9 @@ class ResourceQuotaController:
         for gvr in [each for each in self._resources if self._client.resources.get(*each) is None]:
             del self._resources[gvr]  # the resource's CRD was deleted
         names = {
-            name for row in self._resources.values() for name in matching_quota_names(row, quota.spec.hard)
+            name
+            for resource in self._resources.values()
+            for name in matching_quota_names(resource, quota.spec.hard)
         }
         is_known = quota.spec.hard == quota.status.hard and names == set(quota.status.used)
         is_new = not is_known or key not in self._seen
@@ -232,12 +242,12 @@ class ResourceQuotaController:
         now = self._environment.now()
         used: Amounts = {}
         like: dict[str, Quantity] = {}
-        for row in self._resources.values():
-            extended = self._get_extended_resources(row)
-            names = matching_quota_names(row, quota.spec.hard, extended)
+        for resource in self._resources.values():
+            extended = self._get_extended_resources(resource)
+            names = matching_quota_names(resource, quota.spec.hard, extended)
             if names:
                 add_amounts(used, dict.fromkeys(names, 0))
-                objects = self._listers.lister(row.gvr).list(namespace=quota.metadata.namespace)
+                objects = self._listers.lister(resource.gvr).list(namespace=quota.metadata.namespace)
                 for obj in objects:
                     self._schedule_recount_when_overdue(quota, obj)
                     known = (
@@ -245,7 +255,7 @@ class ResourceQuotaController:
                         if extended.resources
                         else extended
                     )
-                    more = compute_usage_tracked_by_quota(quota, row, obj, now, known)
+                    more = compute_usage_tracked_by_quota(quota, resource, obj, now, known)
                     add_amounts(used, more)
                     if not more.keys() <= like.keys():
                         like = {**declared_quantities(obj), **like}

@@ -97,8 +97,8 @@ class StorageVersionMigratorController:
             await self._write_condition(migration, RUNNING, "MigrationRunning", _RUNNING_MESSAGE)
             return  # the status update requeues the key
         try:
-            row = self._resolve_resource(migration)
-            found = await self._client.list(row)
+            resource = self._resolve_resource(migration)
+            found = await self._client.list(resource)
             if not migration.status.resource_version:
                 status = replace(migration.status, resource_version=found.resource_version)
                 migration = await self._client.update_status(replace(migration, status=status))
@@ -111,7 +111,7 @@ class StorageVersionMigratorController:
             await self._write_condition(migration, FAILED, _FAILED_REASON, str(refusal))
             return
         left, error = await self._rewrite_objects(
-            row, [obj for obj in found if int(obj.metadata.resource_version) <= last]
+            resource, [obj for obj in found if int(obj.metadata.resource_version) <= last]
         )
         await self._report_result(migration, left, len(found.items), error)
 
@@ -145,42 +145,44 @@ class StorageVersionMigratorController:
         MigrationError once the timeout has passed.
         """
         wanted, created = migration.spec.resource, migration.metadata.creation_timestamp
-        rows = (row for row in self._client.resources if row.group == wanted.group)
-        row = next((row for row in rows if row.plural == wanted.resource), None)
-        if row is None:
+        resources = (resource for resource in self._client.resources if resource.group == wanted.group)
+        resource = next((resource for resource in resources if resource.plural == wanted.resource), None)
+        if resource is None:
             if (
                 created is not None
                 and elapsed_seconds(to_seconds(created), self._environment.now()) < TIMEOUT
             ):
                 raise NotYetError("resource does not exist in our rest mapper, requeuing to attempt again")
             raise MigrationError("resource does not exist in discovery")
-        if not set(VERBS) <= set(row.verbs):
-            name = f'"{row.api_version}, Resource={row.plural}"'
+        if not set(VERBS) <= set(resource.verbs):
+            name = f'"{resource.api_version}, Resource={resource.plural}"'
             raise MigrationError(
                 f"resource {name} does not support discovery operations: [{' '.join(VERBS)}]"
             )
-        return row
+        return resource
 
     async def _rewrite_objects(
-        self, row: Resource, objects: Sequence[HasMetadata]
+        self, resource: Resource, objects: Sequence[HasMetadata]
     ) -> tuple[int, Exception | None]:
         """Rewrites the objects, stopping at the first error. Returns the number of remaining objects and that error."""
         left = len(objects)
         for start in range(0, len(objects), BATCH_SIZE):
-            calls = [partial(self._rewrite_object, row, each) for each in objects[start : start + BATCH_SIZE]]
+            calls = [
+                partial(self._rewrite_object, resource, each) for each in objects[start : start + BATCH_SIZE]
+            ]
             errors = [each for each in await self._environment.gather(calls) if isinstance(each, Exception)]
             left -= len(calls) - len(errors)
             if errors:
                 return left, errors[0]
         return 0, None
 
-    async def _rewrite_object(self, row: Resource, obj: HasMetadata) -> None:
+    async def _rewrite_object(self, resource: Resource, obj: HasMetadata) -> None:
         """Sends an empty patch, which makes the server store the object again if its encoding has changed."""
         metadata = obj.metadata
         body = {"metadata": {"resourceVersion": metadata.resource_version}}
         with ignoring_errors(is_conflict, is_not_found):  # already rewritten or deleted
             await self._client.patch(
-                row,
+                resource,
                 metadata.name,
                 body,
                 type="merge",
@@ -221,12 +223,12 @@ class StorageVersionMigratorController:
         """
         of = migration.spec.resource
         try:
-            definition = await self._client.get(CustomResourceDefinition, f"{of.resource}.{of.group}")
+            crd = await self._client.get(CustomResourceDefinition, f"{of.resource}.{of.group}")
         except ApiError as error:
             if is_not_found(error):
                 return
             raise
-        metadata = definition.metadata
+        metadata = crd.metadata
         condition = {
             "type": "StorageMigrating",
             "status": status,
@@ -236,18 +238,18 @@ class StorageVersionMigratorController:
             "observedGeneration": metadata.generation,
         }
         written: dict[str, Any] = {"conditions": [condition]}
-        held = find_condition(definition.status.conditions, "StorageMigrating")
+        held = find_condition(crd.status.conditions, "StorageMigrating")
         if reason == "MigrationSucceeded":
             if held is not None and held.observed_generation == metadata.generation:
-                written["storedVersions"] = [each.name for each in definition.spec.versions if each.storage]
+                written["storedVersions"] = [each.name for each in crd.spec.versions if each.storage]
             else:
                 condition["message"] = (
                     "The migration has succeeded but the stored versions have not been updated due to a "
                     "generation mismatch"
                 )
         body = {
-            "apiVersion": definition.api_version,
-            "kind": definition.kind,
+            "apiVersion": crd.api_version,
+            "kind": crd.kind,
             "metadata": {"name": metadata.name, "resourceVersion": metadata.resource_version},
             "status": written,
         }

@@ -25,7 +25,7 @@ class ValidatingAdmissionPolicyStatusController:
         self._client = environment.client
         self._offload = environment.unhurried
         self._policies = environment.listers.lister(ValidatingAdmissionPolicy)
-        self._definitions = environment.listers.lister(CustomResourceDefinition)
+        self._crds = environment.listers.lister(CustomResourceDefinition)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (Watch(ValidatingAdmissionPolicy, self._keys_for_policy),)
@@ -40,7 +40,7 @@ class ValidatingAdmissionPolicyStatusController:
         if policy is None or _is_type_checked(policy):
             return Result()
         warnings = await self._offload(
-            partial(_type_check_policy, policy, self._client.resources, self._definitions.list())
+            partial(_type_check_policy, policy, self._client.resources, self._crds.list())
         )
         status = replace(
             policy.status,
@@ -52,7 +52,7 @@ class ValidatingAdmissionPolicyStatusController:
 
 
 def _type_check_policy(
-    policy: ValidatingAdmissionPolicy, table: ResourceTable, definitions: Sequence[CustomResourceDefinition]
+    policy: ValidatingAdmissionPolicy, table: ResourceTable, crds: Sequence[CustomResourceDefinition]
 ) -> tuple[ExpressionWarning, ...]:
     """Returns the type-checking warnings for a policy. The CEL compiler is imported lazily, because it is
     large and most clusters have no policies.
@@ -60,7 +60,7 @@ def _type_check_policy(
     import_off_loop("kube.api.admission.type_checking")
     from kube.api.admission.type_checking import type_check_policy  # noqa: PLC0415  # the CEL compiler is large
 
-    return type_check_policy(policy, table, definitions)
+    return type_check_policy(policy, table, crds)
 
 
 def _is_type_checked(policy: ValidatingAdmissionPolicy) -> bool:

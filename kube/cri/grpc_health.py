@@ -31,7 +31,7 @@ async def check_health(
         + _encode_frame(_HEADERS, _END_HEADERS, 1, _encode_request_headers(authority))
         + _encode_frame(_DATA, _END_STREAM, 1, message)
     )
-    answer = b""
+    response = b""
     while True:
         head = await reader.readexactly(9)
         size, type_, flags = int.from_bytes(head[:3], "big"), head[3], head[4]
@@ -41,18 +41,18 @@ async def check_health(
         if type_ in (_SETTINGS, _PING) and not flags & _ACKNOWLEDGE:
             writer.write(_encode_frame(type_, _ACKNOWLEDGE, 0, payload if type_ == _PING else b""))
         elif type_ == _DATA:
-            answer += payload[1 : size - payload[0]] if flags & _PADDED else payload
+            response += payload[1 : size - payload[0]] if flags & _PADDED else payload
         if type_ in (_RESET, _GOAWAY) or (type_ in (_DATA, _HEADERS) and flags & _END_STREAM):
-            return _parse_health_response(answer)
+            return _parse_health_response(response)
 
 
-def _parse_health_response(answer: bytes) -> tuple[bool, str]:
+def _parse_health_response(response: bytes) -> tuple[bool, str]:
     """Parses the health response. The body is empty if the server does not know the service or does not
     support health checks.
     """
-    if len(answer) < 5:
+    if len(response) < 5:
         return False, "error: health rpc probe failed: the server has no status for this service"
-    status = next((int(value) for field, value in protowire.iter_fields(answer[5:]) if field == 1), 0)
+    status = next((int(value) for field, value in protowire.iter_fields(response[5:]) if field == 1), 0)
     if status == 1:
         return True, "service healthy"
     name = _STATUSES[status] if status < len(_STATUSES) else str(status)

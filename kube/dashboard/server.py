@@ -108,12 +108,12 @@ class Dashboard:
 
     async def handle(self, request: HttpRequest) -> Answer:
         try:
-            answer = await self._route_request(request)
+            response = await self._route_request(request)
         except ApiError as error:
-            answer = text_response(error.code, error.message)
+            response = text_response(error.code, error.message)
         replaced = {name for name, _ in _HEADERS}
-        answer.headers = [*(each for each in answer.headers if each[0] not in replaced), *_HEADERS]
-        return answer
+        response.headers = [*(each for each in response.headers if each[0] not in replaced), *_HEADERS]
+        return response
 
     async def _route_request(self, request: HttpRequest) -> Answer:
         """Authenticates and routes a request. Raises ApiError."""
@@ -157,15 +157,15 @@ class Dashboard:
     async def _handle_why(self, query: Query) -> object:
         name, namespace = first_query_value(query, "name"), first_query_value(query, "namespace")
         cluster = self._cluster
-        answer = await why(
+        response = await why(
             cluster.reader,
             name,
             namespace=namespace,
             configuration=cluster.scheduler_configuration,
             decide=first_query_value(query, "decision") != "known",
         )
-        pod, summary = answer.pod, None
+        pod, summary = response.pod, None
         if pod is not None and pod.decision is not None:
             summary = summarize_scheduling_decision(pod.decision)
             pod = msgspec.structs.replace(pod, decision=None)
-        return WhyResponse(pod, answer.deleted, summary)
+        return WhyResponse(pod, response.deleted, summary)

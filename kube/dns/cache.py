@@ -26,7 +26,7 @@ _CACHEABLE_RCODES: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 
 class Cache:
     def __init__(self) -> None:
-        self._answers: LruCache[Question, tuple[Message, float, int]] = LruCache(
+        self._responses: LruCache[Question, tuple[Message, float, int]] = LruCache(
             CAPACITY, MAX_BYTES, _cache_entry_bytes
         )
         """Maps each question to (response, expiry time, size)."""
@@ -35,23 +35,23 @@ class Cache:
         """Returns the cached response with all TTLs set to the remaining time, or None. The message is not a
         copy, so a later call may modify it.
         """
-        answer, expires, _ = self._answers.get(question, (None, now, 0))
-        if answer is None or expires <= now:
+        response, expires, _ = self._responses.get(question, (None, now, 0))
+        if response is None or expires <= now:
             return None
-        for rrset in (*answer.answer, *answer.authority, *answer.additional):
+        for rrset in (*response.answer, *response.authority, *response.additional):
             rrset.ttl = int(expires - now)
-        return answer
+        return response
 
-    def put(self, question: Question, answer: Message, now: float) -> None:
-        if answer.rcode() in _CACHEABLE_RCODES:
-            ttls = [rrset.ttl for rrset in (*answer.answer, *answer.authority)]
+    def put(self, question: Question, response: Message, now: float) -> None:
+        if response.rcode() in _CACHEABLE_RCODES:
+            ttls = [rrset.ttl for rrset in (*response.answer, *response.authority)]
             seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
-            if question in self._answers:
-                del self._answers[question]  # reinsert, so that the cache measures the new size
-            self._answers[question] = (
-                answer,
+            if question in self._responses:
+                del self._responses[question]  # reinsert, so that the cache measures the new size
+            self._responses[question] = (
+                response,
                 now + seconds,
-                len(answer.to_wire(max_size=MAX_MESSAGE, prefer_truncation=True)),
+                len(response.to_wire(max_size=MAX_MESSAGE, prefer_truncation=True)),
             )
 
 

@@ -38,9 +38,9 @@ class UpstreamDnsForwarder:
 
         The returned message is shared with the cache, so a later call may modify it.
         """
-        answer = self._cache.get(question, self._clock.monotonic())
-        if answer is not None:
-            return answer
+        response = self._cache.get(question, self._clock.monotonic())
+        if response is not None:
+            return response
         name, kind, signatures = question
         query = dns.message.make_query(name, kind, use_edns=True, payload=MAX_PACKET, want_dnssec=signatures)
         if self._in_flight >= MAX_CONCURRENT:
@@ -48,29 +48,29 @@ class UpstreamDnsForwarder:
         self._in_flight += 1
         try:
             async with asyncio.timeout(DEADLINE):
-                answer = await self._query_servers(query)
+                response = await self._query_servers(query)
         except TimeoutError:
             return _error_response(query, dns.rcode.SERVFAIL)
         finally:
             self._in_flight -= 1
-        self._cache.put(question, answer, self._clock.monotonic())
-        return self._cache.get(question, self._clock.monotonic()) or answer
+        self._cache.put(question, response, self._clock.monotonic())
+        return self._cache.get(question, self._clock.monotonic()) or response
 
     async def _query_servers(self, query: Message) -> Message:
         for server in self._servers:
             try:
                 async with asyncio.timeout(SERVER_SECONDS):
-                    answer = await _query_udp(server, query)
-                    return await _query_tcp(server, query) if answer.flags & dns.flags.TC else answer
+                    response = await _query_udp(server, query)
+                    return await _query_tcp(server, query) if response.flags & dns.flags.TC else response
             except (OSError, EOFError, TimeoutError, dns.exception.DNSException):
                 continue
         return _error_response(query, dns.rcode.SERVFAIL)
 
 
 def _error_response(query: Message, rcode: dns.rcode.Rcode) -> Message:
-    answer = dns.message.make_response(query)
-    answer.set_rcode(rcode)
-    return answer
+    response = dns.message.make_response(query)
+    response.set_rcode(rcode)
+    return response
 
 
 class _UDPClientProtocol(asyncio.DatagramProtocol):
@@ -82,11 +82,11 @@ class _UDPClientProtocol(asyncio.DatagramProtocol):
 
     def datagram_received(self, data: bytes, _: Any) -> None:
         try:
-            answer = dns.message.from_wire(data)
+            response = dns.message.from_wire(data)
         except dns.exception.DNSException:
             return
-        if self._query.is_response(answer) and not self.received.done():
-            self.received.set_result(answer)
+        if self._query.is_response(response) and not self.received.done():
+            self.received.set_result(response)
 
     def error_received(self, error: Exception) -> None:
         if not self.received.done():
@@ -112,9 +112,9 @@ async def _query_tcp(server: Address, query: Message) -> Message:
     try:
         writer.write(query.to_wire(prepend_length=True))
         size = int.from_bytes(await reader.readexactly(2), "big")
-        answer = dns.message.from_wire(await reader.readexactly(size))
-        if not query.is_response(answer):
+        response = dns.message.from_wire(await reader.readexactly(size))
+        if not query.is_response(response):
             raise ConnectionError("the response does not match the query")
-        return answer
+        return response
     finally:
         writer.close()

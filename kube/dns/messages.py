@@ -68,12 +68,12 @@ def to_rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
     return list(found.values())
 
 
-def add_answer_records(message: Message, answer: Answer, size: int, chance: random.Random) -> None:
+def add_answer_records(message: Message, answer: Answer, size: int, rng: random.Random) -> None:
     """Adds an answer's records to a message, dropping records that can't possibly fit in ``size`` bytes."""
     asked, most = message.question[0].name, size // _MIN_RECORD_BYTES
     records, additional = answer.records, answer.additional
     if len(records) > most:
-        records = chance.sample(records, most)
+        records = rng.sample(records, most)
         message.flags |= dns.flags.TC
     if len(records) + len(additional) > most:
         additional = ()
@@ -82,7 +82,7 @@ def add_answer_records(message: Message, answer: Answer, size: int, chance: rand
     message.authority = to_rrsets(answer.authority, asked)
 
 
-def encode_within_size_limit(message: Message, size: int, chance: random.Random) -> bytes:
+def encode_within_size_limit(message: Message, size: int, rng: random.Random) -> bytes:
     """Encodes a message in at most ``size`` bytes.
 
     If the response is too large, a random subset of its records is kept. Dropping all records would break
@@ -99,7 +99,7 @@ def encode_within_size_limit(message: Message, size: int, chance: random.Random)
             message.flags |= dns.flags.TC
             last = message.answer.pop()
             if len(last) > 1:
-                rest = chance.sample(list(last), len(last) * 3 // 4)
+                rest = rng.sample(list(last), len(last) * 3 // 4)
                 message.answer.append(dns.rrset.from_rdata_list(last.name, last.ttl, rest))
 
 

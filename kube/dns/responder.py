@@ -28,7 +28,7 @@ class DnsQueryResponder:
         self,
         zone: Zone,
         forwarder: UpstreamDnsForwarder,
-        chance: random.Random,
+        rng: random.Random,
         is_complete: Callable[[], bool],
     ) -> None:
         """``is_complete`` returns whether the zone has loaded all Services. Until then, unknown names get
@@ -36,7 +36,7 @@ class DnsQueryResponder:
         """
         self._zone = zone
         self._forwarder = forwarder
-        self._rng = chance
+        self._rng = rng
         self._is_complete = is_complete
 
     async def respond(self, wire: bytes, *, by_tcp: bool = False) -> bytes:

@@ -92,11 +92,11 @@ class DnsServer:
                     async with asyncio.timeout(IDLE_SECONDS):
                         size = int.from_bytes(await reader.readexactly(2), "big")
                         query = await reader.readexactly(size)
-                    answer = await self._respond(query, by_tcp=True)
-                    if not answer:
+                    response = await self._respond(query, by_tcp=True)
+                    if not response:
                         return
                     async with asyncio.timeout(IDLE_SECONDS):
-                        await write_and_drain(writer, len(answer).to_bytes(2, "big") + answer)
+                        await write_and_drain(writer, len(response).to_bytes(2, "big") + response)
         finally:
             writer.close()
 
@@ -115,6 +115,6 @@ class _UDPServerProtocol(asyncio.DatagramProtocol):
             self._tasks.start(self._handle_query(data, client), name="query")
 
     async def _handle_query(self, query: bytes, client: Any) -> None:
-        answer = await self._respond(query)
-        if answer and self._transport is not None:
-            self._transport.sendto(answer, client)
+        response = await self._respond(query)
+        if response and self._transport is not None:
+            self._transport.sendto(response, client)

@@ -26,7 +26,7 @@ class ProxierFactory(NamedTuple):
 
 
 async def select_proxier_factory(
-    network: NodeNetworkNamespace, clock: Clock, chance: random.Random, mode: Mode = "auto"
+    network: NodeNetworkNamespace, clock: Clock, rng: random.Random, mode: Mode = "auto"
 ) -> ProxierFactory:
     """Selects the proxy mode; ``auto`` uses nftables if the node supports it. Raises ProxierError if the
     requested mode is unavailable.
@@ -55,7 +55,7 @@ async def select_proxier_factory(
         _LOG.warning("nftables is unavailable, using the slower userspace proxy", why=why)
 
     return ProxierFactory(
-        "userspace", lambda _: HealthCheckingProxier(UserspaceProxier(network, clock, chance), network)
+        "userspace", lambda _: HealthCheckingProxier(UserspaceProxier(network, clock, rng), network)
     )
 
 

@@ -93,20 +93,20 @@ class ProxyHealthServer:
         is_healthy = since is None or now - since < HEALTH_TIMEOUT_SECONDS
         is_ok = is_healthy and (path == "/livez" or _is_eligible_for_load_balancer(self.node))
         last = now if is_ok else max(self._updated.values(), default=0.0)
-        answer: dict[str, Any] = {
+        response: dict[str, Any] = {
             "lastUpdated": micro_from_seconds(last),
             "currentTime": micro_from_seconds(now),
         }
         if path == "/healthz":
-            answer["nodeEligible"] = _is_eligible_for_load_balancer(self.node)
-        answer["healthy"] = is_healthy
-        answer["status"] = {
+            response["nodeEligible"] = _is_eligible_for_load_balancer(self.node)
+        response["healthy"] = is_healthy
+        response["status"] = {
             family: {"lastUpdated": micro_from_seconds(updated), "healthy": is_healthy}
             for family, updated in self._updated.items()
         }
         status = HTTPStatus.OK if is_ok else HTTPStatus.SERVICE_UNAVAILABLE
         self.metrics.record_health_response(path, status.value)
-        return HttpPageResponse(status, JSON, json.dumps(answer, separators=(",", ":")).encode())
+        return HttpPageResponse(status, JSON, json.dumps(response, separators=(",", ":")).encode())
 
     def _handle_status_request(self, path: str) -> HttpPageResponse:
         if path == "/metrics":

@@ -53,7 +53,7 @@ class BestNodeTracker:
             self._rows, self._is_narrow = None, False
 
     def pick_random_best_node(
-        self, chance: random.Random, is_allowed: Callable[[int], bool] | None
+        self, rng: random.Random, is_allowed: Callable[[int], bool] | None
     ) -> int | None:
         """Returns the index of a random node that has the highest score and passes ``is_allowed``. If
         ``is_allowed`` is None, all nodes are allowed.
@@ -66,7 +66,7 @@ class BestNodeTracker:
             rows = self._rows = self._find_best_nodes()
         number = len(rows)
         for _ in range(_MAX_RANDOM_DRAWS if number else 0):
-            row = rows.item(int(chance.random() * number))
+            row = rows.item(int(rng.random() * number))
             if (
                 scores.item(row) == self._highest
                 and fits.item(row)

@@ -313,11 +313,11 @@ class NodeFilterScoreResults:
         found: Ints = (total == highest).nonzero()[0]
         return found if self._only is None else self._only[found]
 
-    def pick_best_node(self, chance: random.Random) -> int | None:
+    def pick_best_node(self, rng: random.Random) -> int | None:
         """Returns the index of a random node among those with the highest score, or None if the pod fits nowhere."""
         if self._best is not None:
             row = self._best.pick_random_best_node(
-                chance, self._passes_cross_node_filters if self._filters.by_pods else None
+                rng, self._passes_cross_node_filters if self._filters.by_pods else None
             )
             if row is not None:
                 return row
@@ -326,7 +326,7 @@ class NodeFilterScoreResults:
             return None
         if self._best is not None:
             self._best.restrict_to_nodes(rows)
-        return rows.item(int(chance.random() * len(rows)))
+        return rows.item(int(rng.random() * len(rows)))
 
     def diagnose(self) -> Diagnosis:
         """Returns the first plugin that rejects each node, and its reason. The result is cached, because many

@@ -29,11 +29,11 @@ _LEFT_OUT: Final = unschedulable("node(s) were filtered out by an extender")
 
 class ExtenderSchedulingCycle:
     def __init__(
-        self, cycle: SchedulingCycle, extenders: SchedulerExtenderClients, chance: random.Random
+        self, cycle: SchedulingCycle, extenders: SchedulerExtenderClients, rng: random.Random
     ) -> None:
         self._cycle = cycle
         self._extenders = extenders
-        self._rng = chance
+        self._rng = rng
 
     async def run(
         self, pod: Pod, nominated: str, prepare: Callable[[], None]

@@ -79,10 +79,10 @@ def build_chosen_node_rejection(status: Status) -> RejectionResult:
 class SchedulingCycle:
     """The scheduling algorithm of one profile."""
 
-    def __init__(self, framework: Framework, cache: Cache, chance: random.Random) -> None:
+    def __init__(self, framework: Framework, cache: Cache, rng: random.Random) -> None:
         self.framework = framework
         self.cache = cache
-        self._rng = chance
+        self._rng = rng
         self.evaluations: LruCache[Any, NodeFilterScoreResults] = LruCache(_CACHE_SIZE)
         """Cached evaluations, by the signature of the pods."""
 

@@ -60,7 +60,7 @@ class Scheduler:
 
     def __init__(
         self,
-        chance: random.Random,
+        rng: random.Random,
         *,
         profiles: Sequence[Profile] = (Profile(),),
         registry: Mapping[str, PluginFactory] = IN_TREE,
@@ -75,12 +75,12 @@ class Scheduler:
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
-        handle = FrameworkHandle(self.cache.columns, client, lister, chance, **environment)
+        handle = FrameworkHandle(self.cache.columns, client, lister, rng, **environment)
         self._preempting = handle.preempting
         self.cycles: dict[str, SchedulingCycle] = {}
         for profile in profiles:
             framework = Framework(profile, registry, handle)
-            self.cycles[profile.scheduler_name] = SchedulingCycle(framework, self.cache, chance)
+            self.cycles[profile.scheduler_name] = SchedulingCycle(framework, self.cache, rng)
         frameworks = [cycle.framework for cycle in self.cycles.values()]
         if len({framework.queue_sort[0].name for framework in frameworks}) != 1:
             raise ValueError("profiles need the same queue sort plugin")
@@ -94,7 +94,7 @@ class Scheduler:
         self._pending_decisions: deque[Decision] = deque()
         """Decisions for the remaining pods of a PodGroup, which have not been returned yet."""
         self.extenders = extenders
-        self._rng = chance
+        self._rng = rng
         handlers = EventHandlers(self.cache, self.queue, self.nominations, self.cycles, handle.gangs)
         self.node_changed = handlers.on_node_changed
         self.pod_changed = handlers.pod_changed

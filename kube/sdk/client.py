@@ -123,8 +123,8 @@ class Client(ObjectClient):
         kinds automatically.
         """
         kinds = CustomResourceTracker(self.resources)
-        for definition in (await self.list(CustomResourceDefinition)).items:
-            kinds.apply_crd_change(None, definition)
+        for crd in (await self.list(CustomResourceDefinition)).items:
+            kinds.apply_crd_change(None, crd)
 
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""

@@ -137,6 +137,6 @@ def _image_matches(pattern: str, image: str) -> bool:
 
 def _issue_certificate(hosts: Sequence[str]) -> dict[str, bytes]:
     now = SystemClock().now()
-    authority = CertificateAuthority.create(now, SeededRandom.system(), "kube shake")
-    pair = authority.issue_server_cert(now, hosts)
-    return {"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority.certificate}
+    ca = CertificateAuthority.create(now, SeededRandom.system(), "kube shake")
+    pair = ca.issue_server_cert(now, hosts)
+    return {"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": ca.certificate}

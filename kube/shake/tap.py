@@ -164,13 +164,13 @@ class RequestInterceptor:
         the fault applies.
         """
         try:
-            answer = await send()
+            response = await send()
         except NotFoundError:
             self._record_read(call, has_found=False)
             raise
         if (result := call.result) is not None:  # logs and proxied requests have no result
             self._record_read(call, has_found=not isinstance(result, ListResult) or bool(result.entries))
-        return answer
+        return response
 
     def _record_read(self, call: InterceptedCall, *, has_found: bool) -> None:
         """Records the read, and raises the injected error if the read is the fault's target."""
@@ -225,7 +225,7 @@ class RequestInterceptor:
         first_action = self._injection.action_for_write(write)
         try:
             await self._inject_before_write(first_action, call, by)
-            answer = await (self._send_with_webhook_retries(send) if by == "test" else send())
+            response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
             # A 403 at this stage comes from admission, which means that RBAC allowed the request. The
             # exception is a 403 with "not currently held", which comes from RBAC's privilege escalation
@@ -243,7 +243,7 @@ class RequestInterceptor:
             self._record_write(write)
             if first_action == "hide":
                 self._injection.hidden = write.ref
-            return answer
+            return response
         self._record_write(replace(write, status=0))
         self._injection.mark_started()
         if action == "kill":

@@ -131,9 +131,9 @@ async def open_trial(
                 folder = parts.enter_context(
                     TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True)
                 )
-                authority = cluster.kubeconfig().connection().ca
+                ca = cluster.kubeconfig().connection().ca
                 config = build_kubeconfig(
-                    "shake", cluster.url, ca=authority, token=tokens[user.username], user=user.username
+                    "shake", cluster.url, ca=ca, token=tokens[user.username], user=user.username
                 )
                 if pod is not None and user is OPERATOR:
                     made = await pod.create_program(code, Path(folder), settings.timeout)

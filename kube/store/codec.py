@@ -151,17 +151,17 @@ def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Itera
 
 
 def _encode_chunks(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator[bytes]:
-    portion: list[KeyValue] = []
+    batch: list[KeyValue] = []
     size = 0
     for kv in key_values:
         plain = type(kv.content) is bytes
-        portion.append(kv if plain else msgspec.structs.replace(kv, content=kv.value))
+        batch.append(kv if plain else msgspec.structs.replace(kv, content=kv.value))
         size += len(kv.key) + len(kv.content) + _KEY_VALUE_BYTES
         if size >= piece_bytes:
-            yield _encode(portion)
-            portion, size = [], 0
-    if portion:
-        yield _encode(portion)
+            yield _encode(batch)
+            batch, size = [], 0
+    if batch:
+        yield _encode(batch)
 
 
 class SnapshotDecoder:

@@ -397,10 +397,10 @@ class Member:
     def _prune_compacted_versions(self, _: PruneCompactedBatch) -> None:
         kv = self.machine.kv
         base = kv.base_revision
-        portion = max(
+        batch_size = max(
             self.config.prune_changes, min(kv.remaining_prune_work // PRUNE_BATCHES, MAX_PRUNE_BATCH_SIZE)
         )
-        self.pruning = kv.prune(portion)
+        self.pruning = kv.prune(batch_size)
         if kv.base_revision != base and self.applied_index > self.storage.snapshot().index:
             # Take a new snapshot, because the old snapshot still references the pruned key versions and keeps
             # them in memory.

@@ -75,14 +75,14 @@ class HTTPReceiver:
         try:
             async with self._session.post(
                 self._url, data=request, headers=headers, allow_redirects=False
-            ) as answer:
-                body = await read_at_most(answer.content, 4096)
-                if answer.status < 300:  # Zipkin responds with 202
+            ) as response:
+                body = await read_at_most(response.content, 4096)
+                if response.status < 300:  # Zipkin responds with 202
                     return _partial_success_message(body)
                 raise ExportError(
-                    f"{self._url} answers {answer.status} {answer.reason}",
-                    is_retryable=answer.status in _RETRYABLE_STATUS,
-                    retry_after=_parse_retry_after(answer.headers),
+                    f"{self._url} answers {response.status} {response.reason}",
+                    is_retryable=response.status in _RETRYABLE_STATUS,
+                    retry_after=_parse_retry_after(response.headers),
                 )
         except TimeoutError:
             raise ExportError(
@@ -119,7 +119,7 @@ class GRPCReceiver:
             compression = self._grpc.Compression.Gzip if self._settings.gzip else None
             self._channel = self._grpc.aio.insecure_channel(self._endpoint, compression=compression)
         try:
-            answer: bytes = await self._channel.unary_unary(_METHOD)(
+            response: bytes = await self._channel.unary_unary(_METHOD)(
                 request, timeout=self._settings.timeout, metadata=self._metadata
             )
         except self._grpc.aio.AioRpcError as error:
@@ -131,7 +131,7 @@ class GRPCReceiver:
                     error.trailing_metadata().get("grpc-status-details-bin", b"")
                 ),
             ) from None
-        return _partial_success_message(answer)
+        return _partial_success_message(response)
 
     async def aclose(self) -> None:
         if self._channel is not None:
@@ -164,10 +164,10 @@ def _parse_grpc_retry_delay(status: Any) -> float:
     return 0.0
 
 
-def _partial_success_message(answer: bytes) -> str:
+def _partial_success_message(response: bytes) -> str:
     """Returns the error message of an ExportTracePartialSuccess. An unparsable response is treated as full success."""
     try:
-        partial = dict(iter_fields(answer)).get(1)
+        partial = dict(iter_fields(response)).get(1)
         text = dict(iter_fields(partial)).get(2) if isinstance(partial, bytes) else b""
     except WireError:
         return ""

@@ -64,12 +64,12 @@ class SpanTracer:
     """
 
     def __init__(
-        self, rate: float, finish: Callable[[Span], object], clock: Clock, chance: SeededRandom
+        self, rate: float, finish: Callable[[Span], object], clock: Clock, rng: SeededRandom
     ) -> None:
         self._limit = rate * 2**63
         self._finish = finish
         self._clock = clock
-        self._chance = chance
+        self._rng = rng
 
     def span(
         self, service: str, name: str, attributes: Mapping[str, str | int] = EMPTY_MAP
@@ -93,7 +93,7 @@ class SpanTracer:
         if remote is not None and trusted:
             above, link = structs.replace(remote, until=min(until, remote.until)), None
         else:
-            trace_id = self._chance.getrandbits(128) or 1
+            trace_id = self._rng.getrandbits(128) or 1
             above, link = SpanContext(trace_id, 0, self._is_sampled(trace_id), until), remote
         if not above.is_sampled or now > above.until:
             return nullcontext({})
@@ -121,7 +121,7 @@ class SpanTracer:
         above: SpanContext,
         link: SpanContext | None = None,
     ) -> Iterator[Attributes]:
-        context = structs.replace(above, span_id=self._chance.getrandbits(64) or 1)
+        context = structs.replace(above, span_id=self._rng.getrandbits(64) or 1)
         span = Span(
             service,
             name,

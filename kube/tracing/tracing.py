@@ -17,7 +17,7 @@ class ClusterTracing:
     """Tracing for one cluster. The cluster must use ``causes`` to create its ``Cause`` objects."""
 
     def __init__(
-        self, wanted: TracingOptions | str, clock: Clock, chance: SeededRandom, metrics: Metrics
+        self, wanted: TracingOptions | str, clock: Clock, rng: SeededRandom, metrics: Metrics
     ) -> None:
         """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises ConfigurationError."""
         options = options_for_all_requests(wanted) if isinstance(wanted, str) else wanted
@@ -27,7 +27,7 @@ class ClusterTracing:
             create_span_receiver(options.endpoint, settings), metrics, settings.resource_attributes
         )
         self.causes = SpanInheritingCauseFactory(
-            SpanTracer(options.sampling_rate_per_million / MILLION, exporter.add, clock, chance)
+            SpanTracer(options.sampling_rate_per_million / MILLION, exporter.add, clock, rng)
         )
         self.aclose = exporter.aclose
         exporter.start()

@@ -432,8 +432,8 @@ MUTANTS = (
     _of_administrators(
         "quota-counts-other-namespaces",
         "controllers/resourcequota.py",
-        "self._listers.lister(row.gvr).list(namespace=quota.metadata.namespace)",
-        "self._listers.lister(row.gvr).list()",
+        "self._listers.lister(resource.gvr).list(namespace=quota.metadata.namespace)",
+        "self._listers.lister(resource.gvr).list()",
         "the cluster converges once faults stop",
         controller="resourcequota",
     ),

@@ -77,7 +77,7 @@ class ClusterApiServer:
         self,
         system: ActorSystem,
         store: Store,
-        chance: SeededRandom,
+        rng: SeededRandom,
         clock: Clock,
         *,
         session: KeepAliveLeaseSession | None,
@@ -93,16 +93,16 @@ class ClusterApiServer:
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
-                return await load_or_create_stored_ca(store, clock.now(), chance.fork(fork), name)
-            return CertificateAuthority.create(clock.now(), chance.fork(fork), name)
+                return await load_or_create_stored_ca(store, clock.now(), rng.fork(fork), name)
+            return CertificateAuthority.create(clock.now(), rng.fork(fork), name)
 
-        authority, front_proxy = (
+        ca, front_proxy = (
             await load_or_create_ca("pki", CLUSTER_CA_NAME),
             await load_or_create_ca("front-proxy", FRONT_PROXY),
         )
-        self.authority = authority
-        self._administrator = AutoRenewingKeyPair(authority.issue_admin_cert, clock.now)
-        keys = chance.fork("service-account-key")
+        self.authority = ca
+        self._administrator = AutoRenewingKeyPair(ca.issue_admin_cert, clock.now)
+        keys = rng.fork("service-account-key")
         service_account_key = (
             await load_or_create_token_key(store, keys)
             if config.may_have_existing_data
@@ -110,7 +110,7 @@ class ClusterApiServer:
         )
         self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
         self.stored_keys = lambda: {
-            KEYS[CLUSTER_CA_NAME]: encode_ca(authority),
+            KEYS[CLUSTER_CA_NAME]: encode_ca(ca),
             KEYS[FRONT_PROXY]: encode_ca(front_proxy),
             TOKEN_KEY: service_account_key,
             stored_version.KEY: self.features.version.encode(),
@@ -120,7 +120,7 @@ class ClusterApiServer:
             self._server = ApiServer(
                 store,
                 options,
-                authority,
+                ca,
                 self.loopback,
                 front_proxy=front_proxy,
                 service_account_key=service_account_key,

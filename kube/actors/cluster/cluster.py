@@ -150,7 +150,7 @@ class Cluster:
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
-        chance = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
+        rng = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
         guard = self._guard = StallTolerantClock(clock)
         guard.start()
         metrics, causes = Metrics(), None
@@ -158,17 +158,15 @@ class Cluster:
             from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # few clusters are traced
 
             options = cast("TracingOptions | str", config.tracing)
-            self._tracing = ClusterTracing(
-                options, get_non_jumping_clock(clock), chance.fork("traces"), metrics
-            )
+            self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
             causes = self._tracing.causes
-        system = self._system = ActorSystem(clock=guard, chance=chance, metrics=metrics, causes=causes)
-        store = self._store = await self._cluster_store.open(system, chance)
+        system = self._system = ActorSystem(clock=guard, chance=rng, metrics=metrics, causes=causes)
+        store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
         if config.may_have_existing_data and config.seed is not None:
             # Mix the store's revision into the seed, or this run would generate names and UIDs that are
             # already in the store.
-            chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
+            rng = system.chance = rng.fork(f"revision {await store.current_revision()}")
         if config.is_store_shared:
             self._session = KeepAliveLeaseSession(store, guard)
             await self._session.start()
@@ -182,7 +180,7 @@ class Cluster:
         await self._api.start(
             system,
             served,
-            chance,
+            rng,
             get_non_jumping_clock(clock),
             session=self._session,
             find_kubelet=self._find_kubelet,
@@ -191,7 +189,7 @@ class Cluster:
         )
         assert self.loopback.instance is not None
         with self._steps.observe_requests(self.loopback.instance):
-            await self._start_components_and_nodes(system, store, chance)
+            await self._start_components_and_nodes(system, store, rng)
         if (instance := self.loopback.instance) is not None:
             self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
             await instance.wait_for_bootstrap()
@@ -208,19 +206,17 @@ class Cluster:
 
         return routes.build_routes(self.loopback.interceptor, self.faults, self.advance, dump_snapshot)
 
-    async def _start_components_and_nodes(
-        self, system: ActorSystem, store: Store, chance: SeededRandom
-    ) -> None:
+    async def _start_components_and_nodes(self, system: ActorSystem, store: Store, rng: SeededRandom) -> None:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
         steps.begin_startup_step("the controllers were", is_leader_election_request)
         configs, candidacy = await register_control_plane_instance(
-            self.config, store, self._session, system.clock, chance
+            self.config, store, self._session, system.clock, rng
         )
         machines = self._machines = ClusterNodes(
             self.config,
             system,
-            chance,
+            rng,
             configs=configs,
             nodes=self.nodes,
             api=self._api,

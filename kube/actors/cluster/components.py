@@ -116,16 +116,14 @@ class ClusterComponents:
         return SchedulerActor(transport, resources=resources, detector=self.detector, **options)
 
     def _create_controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
-        config, authority = self._config, self._api.authority
+        config, ca = self._config, self._api.authority
         now = get_non_jumping_clock(clock).now  # TLS validates certificates against the host's clock
         nodes = config.nodes if isinstance(config.nodes, Sequence) else ()
         table = controller_factories(
             ControllerSettings(
-                root_ca=authority.certificate.decode(),
+                root_ca=ca.certificate.decode(),
                 sign_token=partial(sign_legacy_token, self._api.signing_key),
-                sign_certificate=lambda request, usages, seconds, _: authority.sign(
-                    request, usages, seconds, now()
-                ),
+                sign_certificate=lambda request, usages, seconds, _: ca.sign(request, usages, seconds, now()),
                 cluster_cidr=config.cluster_cidr,
                 node_mask=config.node_mask,
                 node_monitor_period=config.node_monitor_period,

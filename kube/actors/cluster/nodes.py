@@ -57,7 +57,7 @@ class ClusterNodes:
         self,
         config: ClusterConfig,
         system: ActorSystem,
-        chance: SeededRandom,
+        rng: SeededRandom,
         *,
         configs: Sequence[KubeletConfig],
         nodes: dict[str, KubeletNode],
@@ -81,13 +81,13 @@ class ClusterNodes:
         self._kwok_servers: dict[str, KubeletServer] = {}
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         seed = None if self._config.script is None else self._config.script.seed
-        self._chance = chance.fork("failures") if seed is None else SeededRandom(seed)
+        self._rng = rng.fork("failures") if seed is None else SeededRandom(seed)
         client = TypedClient(self._loopback.admin_transport(KUBELET))
-        broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"), metrics=system.metrics)
+        broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"), metrics=system.metrics)
         self.shared = SimulatedNodes(
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,
-            chance.fork("nodes"),
+            rng.fork("nodes"),
             self._programs,
             self._create_node_client,
             simulation=self._config.script,
@@ -97,9 +97,9 @@ class ClusterNodes:
         """The labels of the Nodes restored from a snapshot, by node name. Failure injection selects nodes by
         label, and a kubelet configuration built from a dump has no labels.
         """
-        self.cloud = self._make_cloud(chance) if config.autoscales else None
+        self.cloud = self._make_cloud(rng) if config.autoscales else None
 
-    def _make_cloud(self, chance: SeededRandom) -> "SimulatedCloudProvider":
+    def _make_cloud(self, rng: SeededRandom) -> "SimulatedCloudProvider":
         from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # few clusters have an autoscaler
 
         async def start(config: KubeletConfig) -> None:
@@ -113,7 +113,7 @@ class ClusterNodes:
             (*self.configs, *(() if original is None else original.killed)),
             self._nodes,
             clock=self._system.clock,
-            chance=chance.fork("cloud"),
+            chance=rng.fork("cloud"),
             make=partial(default_node_config, grace_period=self._config.node_monitor_grace_period),
             start=start,
             stop=self._remove_node,
@@ -250,7 +250,7 @@ class ClusterNodes:
             failures = self.get_failure_injector()
             for name in names:
                 failures.schedule_for_node(
-                    self._nodes[name], simulation.failures, self._chance, self._labels.get(name)
+                    self._nodes[name], simulation.failures, self._rng, self._labels.get(name)
                 )
 
     def _ensure_container_nodes(self) -> "ContainerNodeFactory":

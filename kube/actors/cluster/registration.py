@@ -24,10 +24,10 @@ async def register_control_plane_instance(
     store: Store,
     session: KeepAliveLeaseSession | None,
     clock: Clock,
-    chance: SeededRandom,
+    rng: SeededRandom,
 ) -> tuple[Sequence[KubeletConfig], LeaderElectionSettings | None]:
     """Return this control plane's node configurations and its leader election settings (None for no election)."""
-    identity = new_identity(chance.fork("identity"))
+    identity = new_identity(rng.fork("identity"))
     configs = config.node_configs()
     predecessors: tuple[str, ...] = ()
     if config.may_have_existing_data:

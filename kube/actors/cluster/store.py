@@ -39,14 +39,14 @@ class ClusterStore:
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
 
-    async def open(self, system: ActorSystem, chance: SeededRandom) -> Store:
+    async def open(self, system: ActorSystem, rng: SeededRandom) -> Store:
         """Raises DataDirectoryError, ListenError, EtcdURLError, MissingExtraError, SnapshotError, and StoreError
         when etcd cannot be reached.
         """
         given = self._config.store
         if isinstance(given, (str, Etcd3Config)):
             return await self._connect_to_external_etcd(given, system.clock)
-        return given if given is not None else await self._start_local_store(system, chance)
+        return given if given is not None else await self._start_local_store(system, rng)
 
     async def stop_etcd_server(self) -> None:
         self.etcd_address = None
@@ -65,14 +65,14 @@ class ClusterStore:
         await store.ready()
         return store
 
-    async def _start_local_store(self, system: ActorSystem, chance: SeededRandom) -> Store:
-        directory = await self._open_directory(chance)
+    async def _start_local_store(self, system: ActorSystem, rng: SeededRandom) -> Store:
+        directory = await self._open_directory(rng)
         if directory is not None:
             self._parts.callback(directory.close)
         store = LocalStore(
             StoreConfig(replicas=self._config.replicas),
             system.clock,
-            chance.fork("store"),
+            rng.fork("store"),
             directory=directory,
         )
         self._parts.push_async_callback(store.aclose)
@@ -80,7 +80,7 @@ class ClusterStore:
             from kube.actors.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # rarely needed
 
             restore_snapshot_into_store(
-                store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot")
+                store.front, original, cast("bytes", self._config.encryption), rng.fork("snapshot")
             )
         await start_store_member_actors(system, store)
         if self._config.etcd_listen is not None:
@@ -104,7 +104,7 @@ class ClusterStore:
             "member", (f"http://{self.etcd_address[0]}:{self.etcd_address[1]}",)
         )
 
-    async def _open_directory(self, chance: SeededRandom) -> "StoreDirectory | None":
+    async def _open_directory(self, rng: SeededRandom) -> "StoreDirectory | None":
         """Open the data directory in a thread, because reading a large one takes seconds."""
         path = self._config.data_dir
         if path is None:
@@ -112,7 +112,7 @@ class ClusterStore:
         opened: list[StoreDirectory] = []
 
         def open_in_thread() -> None:
-            opened.append(directories.open_store(Path(path), self._config.replicas, chance.fork("data-dir")))
+            opened.append(directories.open_store(Path(path), self._config.replicas, rng.fork("data-dir")))
 
         thread = ThreadSyncer("store-open")
         try:

@@ -36,7 +36,7 @@ class SimulatedCloudProvider:
         self._groups = groups
         self._nodes = nodes
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._make = make
         self._start = start
         self._stop = stop
@@ -56,9 +56,7 @@ class SimulatedCloudProvider:
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
         for zone, usual in zip(zones, self._unused_node_configs(), strict=False):
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
-            self._launch_machine(
-                group.config(name, zone, usual), draw_if_distribution(group.boot, self._chance)
-            )
+            self._launch_machine(group.config(name, zone, usual), draw_if_distribution(group.boot, self._rng))
 
     def recover_nodes(self, nodes: Iterable[Node]) -> None:
         """Start the machines of the Nodes that were added in an earlier run of the cluster."""

@@ -80,7 +80,7 @@ class NodeFailureInjector:
         self,
         node: KubeletNode,
         plans: Sequence[NodeFailure],
-        chance: SeededRandom,
+        rng: SeededRandom,
         labels: Mapping[str, str] | None = None,
     ) -> None:
         """Schedules the failures in ``plans`` that select this node, with times relative to now. Plans are
@@ -89,7 +89,7 @@ class NodeFailureInjector:
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
             if plan.matches_node(name, labels or node.config.labels):
-                own = chance.fork(f"failure {number} of {name}")
+                own = rng.fork(f"failure {number} of {name}")
                 self._schedule_next_failure(_NodeFailureSchedule(node, plan, now, plan.times(own), own))
 
     def _schedule_next_failure(self, course: "_NodeFailureSchedule") -> None:

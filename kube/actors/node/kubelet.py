@@ -70,18 +70,18 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         state: NodeState,
         client: TypedClient,
         manager: StatusManager,
-        chance: SeededRandom,
+        rng: SeededRandom,
         reader: ReferencedObjectReader | None = None,
         *,
         workers: PodWorkerTable | None = None,
     ) -> None:
-        """Several kubelets may share ``client``, ``manager``, ``chance`` and ``reader``. ``workers`` is the
+        """Several kubelets may share ``client``, ``manager``, ``rng`` and ``reader``. ``workers`` is the
         table of pod workers, which the node's kubelet API server also reads.
         """
         self._state = state
         self._client = client
         self._manager = manager
-        self._chance = chance
+        self._rng = rng
         self._reader = reader if reader is not None else ReferencedObjectReader(client, state.clock)
         self._workers = workers if workers is not None else PodWorkerTable()
         self._stream: WatchStream[Pod] | None = None
@@ -90,12 +90,12 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         self._static: StaticPodManager | None = None
 
     async def on_start(self) -> None:
-        state, chance = self._state, self._chance
+        state, rng = self._state, self._rng
         self._workers.clear()  # drop the workers left over from before a restart
         state.on_kubelet_start(
-            PodDependencyWatcher(self._client, self._reader, self, chance, self._on_object_changed)
+            PodDependencyWatcher(self._client, self._reader, self, rng, self._on_object_changed)
         )
-        self._heartbeat = NodeHeartbeat(state, self._client, self, chance, self._on_node_changed)
+        self._heartbeat = NodeHeartbeat(state, self._client, self, rng, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
         state.runtime.listen(self._on_container_event)
@@ -108,7 +108,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
             ListWatchScope(
                 self._client.resource(Pod), field_selector=f"spec.nodeName={state.config.node_name}"
             ),
-            Reflector[Pod](Indexer(), chance),
+            Reflector[Pod](Indexer(), rng),
         )
         self._stream.start()
 

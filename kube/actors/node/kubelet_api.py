@@ -48,17 +48,17 @@ _STREAM_QUERY_PARAMETERS: Final = ("input", "output", "error", "tty")
 
 
 class KubeletApi:
-    def __init__(self, client: TypedClient, authority: bytes, clock: Clock, chance: SeededRandom) -> None:
-        """``client`` uses the node's credentials. ``authority`` is the client CA certificate (PEM)."""
+    def __init__(self, client: TypedClient, ca: bytes, clock: Clock, rng: SeededRandom) -> None:
+        """``client`` uses the node's credentials. ``ca`` is the client CA certificate (PEM)."""
         self._client = client
         self._clock = clock
-        self._chance = chance
+        self._rng = rng
         self.metrics = Metrics()
         """Additional metrics for ``/metrics``."""
         self.register_expiry_metric("server", lambda: self._serving)
         self._serving = Credential()
         self._certificates = CertificateAuthenticator(clock, Metrics())
-        self._tls: ssl.SSLContext = create_server_context(None, authority)
+        self._tls: ssl.SSLContext = create_server_context(None, ca)
         self._tasks = TaskOwner("kubelet api")
         self._server: Server | None = None
         self.kubelet: KubeletStreamingAPI | None = None
@@ -110,7 +110,7 @@ class KubeletApi:
             request_serving_certificate,
             self._install_certificate,
             clock=self._clock,
-            chance=self._chance,
+            chance=self._rng,
         )
         self._tasks.start(renewing, name="certificate")
 
@@ -149,14 +149,14 @@ class KubeletApi:
             user = await users.authenticate(Credentials(request.certificate, authorization, request.path))
             if refusal := await access.authorize_request(user, request.method, request.path):
                 return text_response(403, refusal)
-            answer = await _route_request(request, kubelet)
+            response = await _route_request(request, kubelet)
             if (
                 request.path == "/metrics"
-                and isinstance(answer, HttpResponse)
-                and isinstance(answer.body, bytes)
+                and isinstance(response, HttpResponse)
+                and isinstance(response.body, bytes)
             ):
-                answer.body += self.metrics.render()
-            return answer
+                response.body += self.metrics.render()
+            return response
         except ApiError as error:
             return text_response(error.code, error.message)
         except RuntimeServiceError as error:

@@ -49,7 +49,7 @@ class SimulatedNodes:
         self,
         client: TypedClient,
         broadcaster: EventBroadcaster,
-        chance: SeededRandom,
+        rng: SeededRandom,
         programs: "HostProgramRunner | None" = None,
         client_of: Callable[[str], TypedClient] | None = None,
         *,
@@ -66,7 +66,7 @@ class SimulatedNodes:
         self.simulation = simulation
         self.programs = programs
         self.broadcaster = broadcaster
-        self.chance = chance
+        self.chance = rng
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
         self.declared = SimulatedUsageSource()
         self.resumed: dict[str, list[Pod]] = {}

@@ -50,12 +50,12 @@ class ExtenderClient:
             ):
                 if response.status != 200:
                     raise ExtenderError(f"failed {verb} with extender at URL {url}, code {response.status}")
-                answer = bytearray()
+                reply = bytearray()
                 async for part in response.content.iter_any():
-                    answer += part
-                    if len(answer) > MAX_RESPONSE_BYTES:
+                    reply += part
+                    if len(reply) > MAX_RESPONSE_BYTES:
                         raise ExtenderError(f'Post "{url}": the response is too large')
-                return bytes(answer)
+                return bytes(reply)
         except TimeoutError:
             raise ExtenderError(f'Post "{url}": no response within {seconds:g} s') from None
         except (aiohttp.ClientError, OSError) as error:
@@ -71,12 +71,12 @@ def _create_tls_context(extender: Extender) -> ssl.SSLContext | bool:
     given = extender.tls_config or TLSConfig()
     if not extender.url_prefix.startswith("https:"):
         return True
-    authority = given.ca_data or _read_optional_file(given.ca_file)
+    ca = given.ca_data or _read_optional_file(given.ca_file)
     return create_tls_context(
         Connection(
             server=extender.url_prefix,
-            ca=authority,
-            insecure=given.insecure or (extender.enable_https and not authority),
+            ca=ca,
+            insecure=given.insecure or (extender.enable_https and not ca),
             client_certificate=given.cert_data or _read_optional_file(given.cert_file),
             client_key=given.key_data or _read_optional_file(given.key_file),
         )

@@ -117,21 +117,21 @@ def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
 def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
     for item in items:
         version, kind = _BETA_TO_STABLE_VERSION.get(item.type, item.type[0]), item.type[1]
-        row, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
-        home = row and inventory.table.storage_resource_for(row)
-        if row is None or home is None:
-            why = "never stored" if row else "unknown and not defined in the dump"
+        resource, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
+        home = resource and inventory.table.storage_resource_for(resource)
+        if resource is None or home is None:
+            why = "never stored" if resource else "unknown and not defined in the dump"
             inventory.add_user_note(f"Left out, because the kind {kind} of {version} is {why}", name)
             continue
         try:
-            obj = row.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
+            obj = resource.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
         except serializer.DecodeError as error:
             inventory.add_user_note(f"Left out, because {error}", f"{kind} {name}")
             continue
         meta = obj.metadata
-        if meta.name and meta.uid and bool(meta.namespace) == row.namespaced:
+        if meta.name and meta.uid and bool(meta.namespace) == resource.namespaced:
             inventory.put(
-                home.objects.convert_to_own_version(obj) if inventory.table.is_builtin(row) else obj
+                home.objects.convert_to_own_version(obj) if inventory.table.is_builtin(resource) else obj
             )
         else:
             why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
@@ -149,7 +149,7 @@ def _register_crds(inventory: DumpInventory) -> None:
     and its preferred served version becomes its storage version.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
-        definition, spec = found, found.spec
+        crd, spec = found, found.spec
         if spec.conversion is not None and spec.conversion.strategy == "Webhook":
             served = [each.name for each in spec.versions if each.served] or [
                 each.name for each in spec.versions
@@ -157,7 +157,7 @@ def _register_crds(inventory: DumpInventory) -> None:
             preferred = min(served, key=version_priority, default="")
             versions = tuple(replace(each, storage=each.name == preferred) for each in spec.versions)
             spec = replace(spec, conversion=CustomResourceConversion(strategy="None"), versions=versions)
-            inventory.put(definition := replace(found, spec=spec))
+            inventory.put(crd := replace(found, spec=spec))
             inventory.add_user_note(
                 "Left out the conversion webhooks, which a copy must not call", namespaced_name(found)
             )
@@ -166,10 +166,10 @@ def _register_crds(inventory: DumpInventory) -> None:
             inventory.add_user_note(
                 "Left out, because the CRD has no storage version", namespaced_name(found)
             )
-        elif is_crd_served(definition):
-            for row in iter_served_custom_resources(definition):
-                if row.gvr not in inventory.table:
-                    inventory.table.add(row)
+        elif is_crd_served(crd):
+            for resource in iter_served_custom_resources(crd):
+                if resource.gvr not in inventory.table:
+                    inventory.table.add(resource)
 
 
 def _remove_external_endpoints(inventory: DumpInventory) -> None:
@@ -239,9 +239,14 @@ def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
     """
     keys = [
         KeyValue(
-            key, Codec(row.objects).encode(with_metadata(obj, "resource_version", "")), at, at, 1, row.ttl
+            key,
+            Codec(resource.objects).encode(with_metadata(obj, "resource_version", "")),
+            at,
+            at,
+            1,
+            resource.ttl,
         )
-        for at, (key, (row, obj)) in enumerate(inventory.stored.items(), 2)
+        for at, (key, (resource, obj)) in enumerate(inventory.stored.items(), 2)
         if not key.startswith(PROCESS_LEASE_PREFIXES)
     ]
     leases = tuple(LeaseSnapshot(ttl, ttl) for ttl in sorted({kv.lease for kv in keys} - {0}))

@@ -21,8 +21,8 @@ class DumpInventory:
 
     def put(self, obj: Any) -> None:
         """Applies defaults to an object and adds it, replacing any object of the same kind and name."""
-        row = self._resource_for(obj)
-        self.stored[self._storage_key(obj)] = row, row.objects.default(obj)
+        resource = self._resource_for(obj)
+        self.stored[self._storage_key(obj)] = resource, resource.objects.default(obj)
 
     def remove(self, obj: Any) -> None:
         del self.stored[self._storage_key(obj)]
@@ -47,9 +47,9 @@ class DumpInventory:
             yield f"{sentence}: {', '.join(list(found)[:_MAX_NAMES_PER_NOTE])}{more}"
 
     def _resource_for(self, obj: Any) -> Resource:
-        row = self.table.by_api_version(obj.api_version, obj.kind)
-        assert row is not None
-        return row
+        resource = self.table.by_api_version(obj.api_version, obj.kind)
+        assert resource is not None
+        return resource
 
     def _storage_key(self, obj: Any) -> bytes:
         return f"{self._resource_for(obj).prefix()}{namespaced_name(obj)}".encode()

@@ -46,14 +46,14 @@ async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) ->
 
 
 def restore_snapshot_into_store(
-    front: StoreFrontend, contents: SnapshotContents, encryption: bytes, chance: SeededRandom
+    front: StoreFrontend, contents: SnapshotContents, encryption: bytes, rng: SeededRandom
 ) -> None:
     """Loads a snapshot into a new in-memory store before its members start. Raises SnapshotError if the
     EncryptionConfiguration ``encryption`` can't decrypt the values.
     """
     keys = contents.keys
     if encryption:
-        keys = tuple(_encrypt_values(keys, encryption, chance))
+        keys = tuple(_encrypt_values(keys, encryption, rng))
     elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED_VALUE_PREFIX)), None):
         raise _missing_key_error(unreadable)
     load_keys(front, contents.revision, keys, contents.leases)
@@ -70,7 +70,7 @@ def load_keys(
 
 
 def _encrypt_values(
-    keys: tuple[KeyValue, ...], configuration: bytes, chance: SeededRandom
+    keys: tuple[KeyValue, ...], configuration: bytes, rng: SeededRandom
 ) -> Iterator[KeyValue]:
     """Encrypts plaintext values as the encryption configuration specifies. For values that are already
     encrypted, checks that the configured keys can decrypt them.
@@ -78,7 +78,11 @@ def _encrypt_values(
     from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # few clusters encrypt
 
     encryption = encryption_configuration.read(configuration)
-    builtin = {row.storage_prefix: (row.storage_group, row.plural) for row in BUILTIN if row.stored}
+    builtin = {
+        resource.storage_prefix: (resource.storage_group, resource.plural)
+        for resource in BUILTIN
+        if resource.stored
+    }
     for kv in keys:
         if not kv.key.startswith(_REGISTRY_KEY_PREFIX):
             yield kv
@@ -87,7 +91,7 @@ def _encrypt_values(
         # has one or two segments. The key of a custom resource begins with GROUP/PLURAL.
         first, second, *_ = *kv.key.removeprefix(_REGISTRY_KEY_PREFIX).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
-        transformer = encryption.transformer_for_resource(group, plural, chance.token)
+        transformer = encryption.transformer_for_resource(group, plural, rng.token)
         if not kv.content.startswith(_ENCRYPTED_VALUE_PREFIX):
             yield replace(kv, content=transformer.to_storage(kv.content, kv.key))
             continue

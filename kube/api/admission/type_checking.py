@@ -53,11 +53,13 @@ def type_check_policy(
     return _collect_type_check_warnings(policy, [kind for kind in kinds if kind], params and params.type)
 
 
-def _resolve_builtin_kind(row: Resource | None) -> _ResolvedKind | None:
-    package = "" if row is None else package_of(row.type_reference)
-    if row is None or not package:
+def _resolve_builtin_kind(resource: Resource | None) -> _ResolvedKind | None:
+    package = "" if resource is None else package_of(resource.type_reference)
+    if resource is None or not package:
         return None
-    return _ResolvedKind(row.group, row.version, row.kind, builtin_type(package, row.kind))
+    return _ResolvedKind(
+        resource.group, resource.version, resource.kind, builtin_type(package, resource.kind)
+    )
 
 
 def _resolve_custom_kind(

@@ -17,13 +17,13 @@ _APPROVAL_REQUIRED_MESSAGE: Final = (
 _MORE_INFO_MESSAGE: Final = "see https://github.com/kubernetes/enhancements/pull/1111"
 
 
-def get_approval_status(definition: CustomResourceDefinition) -> tuple[str, str]:
+def get_approval_status(crd: CustomResourceDefinition) -> tuple[str, str]:
     """Returns the reason and message of the KubernetesAPIApprovalPolicyConformant condition, or empty strings
     for unprotected groups.
     """
-    if not f".{definition.spec.group}".endswith(tuple(f".{group}" for group in _PROTECTED_API_GROUPS)):
+    if not f".{crd.spec.group}".endswith(tuple(f".{group}" for group in _PROTECTED_API_GROUPS)):
         return "", ""
-    value = definition.metadata.annotations.get(API_APPROVED_ANNOTATION, "")
+    value = crd.metadata.annotations.get(API_APPROVED_ANNOTATION, "")
     if not value:
         return "MissingAnnotation", f"{_APPROVAL_REQUIRED_MESSAGE}, {_MORE_INFO_MESSAGE}"
     if value.startswith("unapproved"):

@@ -81,22 +81,22 @@ _NAME_CONFLICT_REASONS: Final = (
 _KIND_NAME_FIELDS: Final = ("kind", "list_kind")
 
 
-def is_condition_true(definition: CustomResourceDefinition, type_: str) -> bool:
-    return has_condition(definition.status.conditions, type_)
+def is_condition_true(crd: CustomResourceDefinition, type_: str) -> bool:
+    return has_condition(crd.status.conditions, type_)
 
 
 def deletion_failed_condition(error: str) -> Condition:
     return _deleting("InstanceDeletionFailed", f"could not issue all deletes: {error}")
 
 
-def collides_with_builtin_resource(definition: CustomResourceDefinition) -> bool:
+def collides_with_builtin_resource(crd: CustomResourceDefinition) -> bool:
     """Returns whether the CRD's storage keys would collide with those of a built-in resource."""
-    return definition.metadata.name in _RESERVED_CRD_NAMES
+    return crd.metadata.name in _RESERVED_CRD_NAMES
 
 
-def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
+def is_being_cleaned_up(crd: CustomResourceDefinition) -> bool:
     """Returns whether the CRD is being deleted and its custom resources still have to be removed."""
-    meta = definition.metadata
+    meta = crd.metadata
     return meta.deletion_timestamp is not None and CLEANUP_FINALIZER in meta.finalizers
 
 
@@ -109,7 +109,7 @@ def with_condition(
 
 
 def compute_crd_status(
-    definition: CustomResourceDefinition, group: Iterable[CustomResourceDefinition], now: float
+    crd: CustomResourceDefinition, group: Iterable[CustomResourceDefinition], now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
@@ -117,15 +117,15 @@ def compute_crd_status(
     ``group`` holds all CRDs of the API group, whose accepted names are already taken. As upstream, this
     includes the CRD itself, so a new short name can't equal its own singular name.
     """
-    status = definition.status
-    wanted, accepted = definition.spec.names, status.accepted_names
+    status = crd.status
+    wanted, accepted = crd.spec.names, status.accepted_names
     if wanted != accepted:
         taken = [each.status.accepted_names for each in group]
         accepted, condition = _resolve_names(wanted, accepted, taken)
         if accepted != status.accepted_names:
             status = replace(status, accepted_names=accepted)
         status = with_condition(status, condition, now)
-    reason, message = get_approval_status(definition)
+    reason, message = get_approval_status(crd)
     if reason:
         approved = "True" if reason == "ApprovedAnnotation" else "False"
         status = with_condition(status, _build_crd_condition(APPROVAL, approved, reason, message), now)
@@ -135,12 +135,12 @@ def compute_crd_status(
         if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed NamesAccepted
             return status
         return with_condition(status, _NOT_ACCEPTED, now)
-    is_usable = not ca_bundle_error(get_conversion_webhook_ca_bundle(definition))
+    is_usable = not ca_bundle_error(get_conversion_webhook_ca_bundle(crd))
     return with_condition(status, _ESTABLISHED if is_usable else _INVALID_CA_BUNDLE, now)
 
 
 def with_structural_condition(
-    definition: CustomResourceDefinition, status: CustomResourceDefinitionStatus, now: float
+    crd: CustomResourceDefinition, status: CustomResourceDefinitionStatus, now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the status with the NonStructuralSchema condition added or removed, depending on the CRD's
     schemas.
@@ -148,11 +148,11 @@ def with_structural_condition(
     The API server rejects CRDs with non-structural schemas, but an older server may have stored one.
     """
     field = Field().child("spec")
-    if definition.spec.preserve_unknown_fields:
+    if crd.spec.preserve_unknown_fields:
         field.child("preserveUnknownFields").report_invalid(True, "must be false")
     from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only needed for CRDs
 
-    for at, version in field.child("versions").iter_items(definition.spec.versions):
+    for at, version in field.child("versions").iter_items(crd.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
             validate_structural(version.schema.open_api_v3_schema, at.child("schema", "openAPIV3Schema"))
     if field.errors:
@@ -164,9 +164,9 @@ def with_structural_condition(
     return status if len(left) == len(status.conditions) else replace(status, conditions=left)
 
 
-def get_conversion_webhook_ca_bundle(definition: CustomResourceDefinition) -> bytes:
+def get_conversion_webhook_ca_bundle(crd: CustomResourceDefinition) -> bytes:
     """Returns the CA bundle that verifies the CRD's conversion webhook, or empty bytes if there is no bundle."""
-    conversion = definition.spec.conversion
+    conversion = crd.spec.conversion
     webhook = None if conversion is None else conversion.webhook
     config = None if webhook is None else webhook.client_config
     return b"" if config is None else config.ca_bundle

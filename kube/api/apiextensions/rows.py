@@ -91,37 +91,35 @@ class CustomResource(Resource, frozen=True, kw_only=True):
         return None if parts is None else parts.scale
 
 
-def is_crd_served(definition: CustomResourceDefinition) -> bool:
+def is_crd_served(crd: CustomResourceDefinition) -> bool:
     """Returns whether the CRD is served. Its names must have been accepted at some point, and its storage
     keys must not collide with those of a built-in resource.
     """
-    is_accepted = is_condition_true(definition, "NamesAccepted") or is_condition_true(
-        definition, "Established"
-    )
-    return is_accepted and not collides_with_builtin_resource(definition)
+    is_accepted = is_condition_true(crd, "NamesAccepted") or is_condition_true(crd, "Established")
+    return is_accepted and not collides_with_builtin_resource(crd)
 
 
-def get_storage_version(definition: CustomResourceDefinition) -> CustomResourceDefinitionVersion:
-    return next(version for version in definition.spec.versions if version.storage)
+def get_storage_version(crd: CustomResourceDefinition) -> CustomResourceDefinitionVersion:
+    return next(version for version in crd.spec.versions if version.storage)
 
 
 def get_version_schema(version: CustomResourceDefinitionVersion) -> JSONSchemaProps | None:
     return None if version.schema is None else version.schema.open_api_v3_schema
 
 
-def storage_resource(definition: CustomResourceDefinition) -> CustomResource:
+def storage_resource(crd: CustomResourceDefinition) -> CustomResource:
     """Returns the resource for the CRD's storage version, which need not be served."""
-    return _build_resource(definition, get_storage_version(definition))
+    return _build_resource(crd, get_storage_version(crd))
 
 
-def iter_served_custom_resources(definition: CustomResourceDefinition) -> Iterator[CustomResource]:
-    return (_build_resource(definition, version) for version in definition.spec.versions if version.served)
+def iter_served_custom_resources(crd: CustomResourceDefinition) -> Iterator[CustomResource]:
+    return (_build_resource(crd, version) for version in crd.spec.versions if version.served)
 
 
 def _build_resource(
-    definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion
+    crd: CustomResourceDefinition, version: CustomResourceDefinitionVersion
 ) -> CustomResource:
-    spec, names = definition.spec, definition.status.accepted_names
+    spec, names = crd.spec, crd.status.accepted_names
     schemas = {f"{spec.group}/{each.name}": get_version_schema(each) for each in spec.versions}
     objects = CustomObjectHandler(
         f"{spec.group}/{version.name}",
@@ -146,30 +144,28 @@ def _build_resource(
         selectable_fields=tuple(
             SelectableField(field.json_path.removeprefix(".")) for field in version.selectable_fields
         ),
-        deprecation=_deprecation_warning(definition, version),
+        deprecation=_deprecation_warning(crd, version),
         field_error="field label not supported: {label}",
         generation=True,
         needs_version=True,
         storage_group=spec.group,
         storage_version=version.name,
-        home_version=get_storage_version(definition).name,
+        home_version=get_storage_version(crd).name,
         storage_prefix=f"{spec.group}/{names.plural}",
         type_reference="",
         definition=version,
-        revision=f"{definition.metadata.uid}/{definition.metadata.generation}",
+        revision=f"{crd.metadata.uid}/{crd.metadata.generation}",
         own_objects=objects,
     )
 
 
-def _deprecation_warning(
-    definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion
-) -> str:
+def _deprecation_warning(crd: CustomResourceDefinition, version: CustomResourceDefinitionVersion) -> str:
     """Returns the deprecation warning for a version, or an empty string if it is not deprecated."""
     if not version.deprecated:
         return ""
     if version.deprecation_warning is not None:
         return version.deprecation_warning
-    spec = definition.spec
+    spec = crd.spec
     text = f"{spec.group}/{version.name} {spec.names.kind} is deprecated"
     own = version_priority(version.name)
     better = [

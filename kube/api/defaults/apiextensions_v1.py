@@ -15,17 +15,17 @@ from kube.api.types import apiextensions_v1
 
 
 def default_custom_resource_definition(
-    definition: apiextensions_v1.CustomResourceDefinition,
+    crd: apiextensions_v1.CustomResourceDefinition,
 ) -> apiextensions_v1.CustomResourceDefinition:
-    definition = _DEFINITION(definition)
-    spec, status = definition.spec, definition.status
+    crd = _DEFINITION(crd)
+    spec, status = crd.spec, crd.status
     if spec.conversion is None:
         conversion = apiextensions_v1.CustomResourceConversion(strategy="None")
-        definition = replace(definition, spec=replace(spec, conversion=conversion))
+        crd = replace(crd, spec=replace(spec, conversion=conversion))
     if status.stored_versions:
-        return definition
+        return crd
     stored = next(((version.name,) for version in spec.versions if version.storage), ())
-    return replace(definition, status=replace(status, stored_versions=stored)) if stored else definition
+    return replace(crd, status=replace(status, stored_versions=stored)) if stored else crd
 
 
 def _default_names(

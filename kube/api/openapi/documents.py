@@ -118,7 +118,7 @@ class OpenAPIDocumentBuilder:
 
     def v3_paths(self) -> tuple[str, ...]:
         """Returns the sorted paths of all v3 documents, such as ``api/v1``, ``apis/apps`` and ``version``."""
-        found, known = {"apis", "version"}, {row.group_version for row in self._table}
+        found, known = {"apis", "version"}, {resource.group_version for resource in self._table}
         for group in self._table.groups():
             root = f"apis/{group.name}" if group.name else "api"
             found.add(root)
@@ -131,7 +131,7 @@ class OpenAPIDocumentBuilder:
         the v3 index.
         """
         self._drop_stale_documents()
-        items, rows, kept = self._path_items(path), self._resources_for_path(path), self._v3
+        items, resources, kept = self._path_items(path), self._resources_for_path(path), self._v3
         if items is None:
             return None
         etag = self._hash_document_inputs(path)
@@ -139,7 +139,7 @@ class OpenAPIDocumentBuilder:
         def build_document() -> EncodedOpenAPIDocument:
             if path not in kept:
                 tree = dialects.build_document(
-                    self._version, items, self._create_schema_builder(v3_dialect=True, rows=rows)
+                    self._version, items, self._create_schema_builder(v3_dialect=True, rows=resources)
                 )
                 kept[path] = EncodedOpenAPIDocument(msgspec.json.encode(tree), etag)
             return kept[path]
@@ -149,9 +149,9 @@ class OpenAPIDocumentBuilder:
     def _v2_document(self) -> dict[str, Any]:
         parts = foreign.split_openapi_by_group_version(self._foreign)
         left_out = {f"apis/{group}/{version}" for group, version in parts}
-        rows = tuple(row for row in self._table if row.group_version not in parts)
+        resources = tuple(resource for resource in self._table if resource.group_version not in parts)
         paths = (path for path in self.v3_paths() if path not in left_out)
-        builder = self._create_schema_builder(v3_dialect=False, rows=rows)
+        builder = self._create_schema_builder(v3_dialect=False, rows=resources)
         document = dialects.build_document(
             self._version, [item for path in paths for item in self._path_items(path) or ()], builder
         )
@@ -163,37 +163,37 @@ class OpenAPIDocumentBuilder:
         builder = SchemaBuilder(
             v3=v3_dialect,
             texts=self._texts(),
-            group_versions=dict.fromkeys(row.group_version for row in rows),
+            group_versions=dict.fromkeys(resource.group_version for resource in rows),
             omitted=fields_added_after_version(self._features.version),
             has_enums=self._has_enums,
         )
-        for row in rows:
-            if row.is_custom:
-                self._add_custom_resource_definitions(row, builder)
+        for resource in rows:
+            if resource.is_custom:
+                self._add_custom_resource_definitions(resource, builder)
         return builder
 
-    def _add_custom_resource_definitions(self, row: Resource, builder: SchemaBuilder) -> None:
+    def _add_custom_resource_definitions(self, resource: Resource, builder: SchemaBuilder) -> None:
         """Adds the OpenAPI definitions for a custom resource and its list type."""
-        name, list_name = map(str, resource_schema_keys(row))
-        kind = {"group": row.group, "kind": row.kind, "version": row.version}
+        name, list_name = map(str, resource_schema_keys(resource))
+        kind = {"group": resource.group, "kind": resource.kind, "version": resource.version}
         kinds = "x-kubernetes-group-version-kind"
         reference = builder.add_prebuilt_definition(
-            name, {**row.build_openapi_schema(builder), kinds: [kind]}
+            name, {**resource.build_openapi_schema(builder), kinds: [kind]}
         )
-        text = f"List of {row.plural}. More info: {API_CONVENTIONS_URL}"
+        text = f"List of {resource.plural}. More info: {API_CONVENTIONS_URL}"
         items = {"type": "array", "items": reference, "description": text}
         builder.add_prebuilt_definition(
             list_name,
             {
                 "type": "object",
-                "description": f"{row.list_kind} is a list of {row.kind}",
+                "description": f"{resource.list_kind} is a list of {resource.kind}",
                 "required": ["items"],
                 "properties": {
                     **builder.build_type_meta_properties(),
                     "metadata": builder.build_list_meta_schema(),
                     "items": items,
                 },
-                kinds: [{**kind, "kind": row.list_kind}],
+                kinds: [{**kind, "kind": resource.list_kind}],
             },
         )
 
@@ -213,19 +213,19 @@ class OpenAPIDocumentBuilder:
         for group in self._table.groups():
             if path == (f"apis/{group.name}" if group.name else "api"):
                 return [operations.build_group_path_item(group)]
-        rows = self._resources_for_path(path)
-        if not rows:
+        resources = self._resources_for_path(path)
+        if not resources:
             return None
-        discovery = operations.build_group_version_path_item(rows[0].group, rows[0].version)
-        return [discovery, *(item for row in rows for item in build_resource_path_items(row))]
+        discovery = operations.build_group_version_path_item(resources[0].group, resources[0].version)
+        return [discovery, *(item for resource in resources for item in build_resource_path_items(resource))]
 
     def _hash_document_inputs(self, path: str) -> str:
         """Hashes a document's inputs, so that the index can be served without building the documents."""
         digest = sha512(_DOCUMENT_FORMAT_VERSION)
         for part in (path, self._version, self._has_enums, self._texts().source):
             digest.update(msgspec.json.encode(part))
-        for row in self._resources_for_path(path):
-            digest.update(row.openapi_fingerprint)
+        for resource in self._resources_for_path(path):
+            digest.update(resource.openapi_fingerprint)
         return digest.hexdigest().upper()
 
 

@@ -75,8 +75,8 @@ class PathItem(Struct, frozen=True):
     operations: tuple[Operation, ...]
 
 
-def _query_parameters(*rows: tuple[str, str, str]) -> tuple[Parameter, ...]:
-    return tuple(Parameter(name, "query", type_, text) for name, type_, text in rows)
+def _query_parameters(*resources: tuple[str, str, str]) -> tuple[Parameter, ...]:
+    return tuple(Parameter(name, "query", type_, text) for name, type_, text in resources)
 
 
 PRETTY: Final = Parameter("pretty", "query", "string", "If true, the output is indented.")
@@ -138,11 +138,11 @@ _ITEM_VERBS: Final = {
 _PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "integer", "int64": "integer"}
 
 
-def resource_schema_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
-    package = package_of(row.type_reference)
-    if package and schema.GROUPS[package.partition("/")[0]] == row.group:
-        return (package, row.kind), (package, row.list_kind)
-    name = custom_definition_name(row.group, row.version, row.kind)
+def resource_schema_keys(resource: Resource) -> tuple[SchemaKey, SchemaKey]:
+    package = package_of(resource.type_reference)
+    if package and schema.GROUPS[package.partition("/")[0]] == resource.group:
+        return (package, resource.kind), (package, resource.list_kind)
+    name = custom_definition_name(resource.group, resource.version, resource.kind)
     return name, f"{name}List"
 
 
@@ -160,49 +160,53 @@ def query_parameters_for_options_type(package: str, kind: str) -> tuple[Paramete
 class _ResourcePathBuilder:
     """Builds the OpenAPI paths of one resource."""
 
-    def __init__(self, row: Resource) -> None:
-        self._row = row
-        self._item, self._list = resource_schema_keys(row)
-        self._group = operation_id_group(row.group, row.version)
-        self._tag = operation_tag(row.group, row.version)
-        self._scope = "Namespaced" if row.namespaced else ""
-        patches = [kind for kind in PATCH_TYPES if not (row.is_custom and kind == STRATEGIC_MERGE_PATCH_TYPE)]
+    def __init__(self, resource: Resource) -> None:
+        self._resource = resource
+        self._item, self._list = resource_schema_keys(resource)
+        self._group = operation_id_group(resource.group, resource.version)
+        self._tag = operation_tag(resource.group, resource.version)
+        self._scope = "Namespaced" if resource.namespaced else ""
+        patches = [
+            kind for kind in PATCH_TYPES if not (resource.is_custom and kind == STRATEGIC_MERGE_PATCH_TYPE)
+        ]
         self._patches = tuple(patches)
-        self._name = Parameter("name", "path", "string", f"Name of the {row.kind}.")
+        self._name = Parameter("name", "path", "string", f"Name of the {resource.kind}.")
 
     def build_paths(self) -> Iterator[PathItem]:
-        row = self._row
-        if "list" in row.verbs and row.namespaced:
-            operation = self._list_operation(f"list{self._group}{row.kind}ForAllNamespaces")
-            yield PathItem(row.path(), (PRETTY,), (operation,))
+        resource = self._resource
+        if "list" in resource.verbs and resource.namespaced:
+            operation = self._list_operation(f"list{self._group}{resource.kind}ForAllNamespaces")
+            yield PathItem(resource.path(), (PRETTY,), (operation,))
         if collection := tuple(self._collection_operations()):
-            yield PathItem(row.path("{namespace}"), self._path_parameters(), collection)
-        verbs = [verb for verb in row.verbs if verb in ("get", "update", "patch", "delete")]
+            yield PathItem(resource.path("{namespace}"), self._path_parameters(), collection)
+        verbs = [verb for verb in resource.verbs if verb in ("get", "update", "patch", "delete")]
         if verbs:
             operations = tuple(self._build_single_object_operation(verb) for verb in verbs)
-            yield PathItem(row.path("{namespace}", "{name}"), self._path_parameters(self._name), operations)
-        for subresource in row.subresources:
+            yield PathItem(
+                resource.path("{namespace}", "{name}"), self._path_parameters(self._name), operations
+            )
+        for subresource in resource.subresources:
             yield from self._subresource_paths(subresource)
 
     def _path_parameters(self, *more: Parameter, pretty: bool = True) -> tuple[Parameter, ...]:
-        namespace = (NAMESPACE,) if self._row.namespaced else ()
+        namespace = (NAMESPACE,) if self._resource.namespaced else ()
         return (*more, *namespace, *((PRETTY,) if pretty else ()))
 
     def _collection_operations(self) -> Iterator[Operation]:
-        row = self._row
-        name = f"{self._scope}{row.kind}"
-        if "list" in row.verbs:
+        resource = self._resource
+        name = f"{self._scope}{resource.kind}"
+        if "list" in resource.verbs:
             yield self._list_operation(f"list{self._group}{name}")
-        if "create" in row.verbs:
+        if "create" in resource.verbs:
             yield self._build_single_object_operation("create")
-        if "deletecollection" in row.verbs:
+        if "deletecollection" in resource.verbs:
             yield Operation(
                 method="delete",
                 id=f"delete{self._group}Collection{name}",
                 tag=self._tag,
-                description=f"Delete all {row.kind} objects that are selected.",
+                description=f"Delete all {resource.kind} objects that are selected.",
                 action="deletecollection",
-                kind=row.gvk,
+                kind=resource.gvk,
                 parameters=DELETE_COLLECTION,
                 body=_DELETE_OPTIONS,
                 body_required=False,
@@ -215,23 +219,23 @@ class _ResourcePathBuilder:
             method="get",
             id=operation_id,
             tag=self._tag,
-            description=f"List or watch objects of kind {self._row.kind}.",
+            description=f"List or watch objects of kind {self._resource.kind}.",
             action="list",
-            kind=self._row.gvk,
+            kind=self._resource.gvk,
             parameters=LIST,
             consumes=ANY_TYPES,
-            produces=JSON_TYPES if self._row.is_custom else WATCH_TYPES,
+            produces=JSON_TYPES if self._resource.is_custom else WATCH_TYPES,
             responses=((200, self._list),),
         )
 
     def _build_single_object_operation(self, verb: str) -> Operation:
-        row = self._row
-        returned = self._item if verb != "delete" or row.returns_deleted else _STATUS
+        resource = self._resource
+        returned = self._item if verb != "delete" or resource.returns_deleted else _STATUS
         return self._operation_for_verb(
             verb,
-            f"{self._scope}{row.kind}",
-            f"{verb.capitalize()} a {row.kind}.",
-            kind=row.gvk,
+            f"{self._scope}{resource.kind}",
+            f"{verb.capitalize()} a {resource.kind}.",
+            kind=resource.gvk,
             written=self._item,
             returned=returned,
         )
@@ -246,9 +250,9 @@ class _ResourcePathBuilder:
         written: SchemaKey,
         returned: SchemaKey,
     ) -> Operation:
-        row, (method, word, action) = self._row, _ITEM_VERBS[verb]
+        resource, (method, word, action) = self._resource, _ITEM_VERBS[verb]
         codes = {"get": (200,), "create": (200, 201, 202), "delete": (200, 202)}.get(verb, (200, 201))
-        if verb == "patch" and row.is_custom:
+        if verb == "patch" and resource.is_custom:
             codes = (200,)
         body: dict[str, SchemaKey] = {
             "create": written,
@@ -269,13 +273,13 @@ class _ResourcePathBuilder:
             parameters=parameters,
             body=body.get(verb),
             body_required=verb != "delete",
-            consumes=self._patches if verb == "patch" else JSON_TYPES if row.is_custom else ANY_TYPES,
+            consumes=self._patches if verb == "patch" else JSON_TYPES if resource.is_custom else ANY_TYPES,
             responses=tuple((code, returned) for code in codes),
         )
 
     def _subresource_paths(self, subresource: Subresource) -> Iterator[PathItem]:
-        row = self._row
-        path = row.path("{namespace}", "{name}", subresource.name)
+        resource = self._resource
+        path = resource.path("{namespace}", "{name}", subresource.name)
         if subresource.is_connect_subresource:
             yield from self._connect_paths(subresource, path)
             return
@@ -288,7 +292,7 @@ class _ResourcePathBuilder:
             return
         package = package_of(subresource.module)
         key: SchemaKey = self._item
-        if (subresource.group, subresource.version, subresource.kind) != row.gvk:
+        if (subresource.group, subresource.version, subresource.kind) != resource.gvk:
             key = (package, subresource.kind)
         kind = (subresource.group, subresource.version, subresource.kind)
         suffix = self._build_operation_id_suffix(subresource)
@@ -296,7 +300,7 @@ class _ResourcePathBuilder:
             self._operation_for_verb(
                 verb,
                 suffix,
-                f"{verb.capitalize()} {subresource.name} of a {row.kind}.",
+                f"{verb.capitalize()} {subresource.name} of a {resource.kind}.",
                 kind=kind,
                 written=key,
                 returned=key,
@@ -306,7 +310,7 @@ class _ResourcePathBuilder:
         yield PathItem(path, self._path_parameters(self._name), operations)
 
     def _build_operation_id_suffix(self, subresource: Subresource) -> str:
-        return f"{self._scope}{self._row.kind}{capitalize_first_letter(subresource.name)}"
+        return f"{self._scope}{self._resource.kind}{capitalize_first_letter(subresource.name)}"
 
     def _build_get_operation_with_options(self, subresource: Subresource) -> Operation:
         package = package_of(subresource.module)
@@ -314,7 +318,7 @@ class _ResourcePathBuilder:
             method="get",
             id=f"read{self._group}{self._build_operation_id_suffix(subresource)}",
             tag=self._tag,
-            description=f"Read {subresource.name} of a {self._row.kind}.",
+            description=f"Read {subresource.name} of a {self._resource.kind}.",
             action="get",
             kind=(subresource.group, subresource.version, subresource.kind),
             parameters=query_parameters_for_options_type(package, subresource.options),
@@ -333,7 +337,7 @@ class _ResourcePathBuilder:
                     method=method.lower(),
                     id=f"connect{self._group}{method.capitalize()}{self._build_operation_id_suffix(subresource)}{suffix}",
                     tag=self._tag,
-                    description=f"Connect {method} requests to {subresource.name} of a {self._row.kind}.",
+                    description=f"Connect {method} requests to {subresource.name} of a {self._resource.kind}.",
                     action="connect",
                     kind=(subresource.group, subresource.version, subresource.kind),
                     consumes=ANY_TYPES,
@@ -350,8 +354,8 @@ class _ResourcePathBuilder:
             yield PathItem(f"{path}/{{path}}", (*shared, rest), build_connect_operations("WithPath"))
 
 
-def build_resource_path_items(row: Resource) -> tuple[PathItem, ...]:
-    return tuple(_ResourcePathBuilder(row).build_paths())
+def build_resource_path_items(resource: Resource) -> tuple[PathItem, ...]:
+    return tuple(_ResourcePathBuilder(resource).build_paths())
 
 
 def _build_read_only_path_item(

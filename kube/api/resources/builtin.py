@@ -254,48 +254,48 @@ _NAMESPACE_VERBS = tuple(verb for verb in ALL_VERBS if verb != "deletecollection
 
 
 def _core_group_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("", "v1")
+    new_resource = _ResourceFactory("", "v1")
     return (
-        row("Binding", "bindings", verbs=CREATE, stored=False),
-        row(
+        new_resource("Binding", "bindings", verbs=CREATE, stored=False),
+        new_resource(
             "ComponentStatus", "componentstatuses", "cs", namespaced=False, verbs=("get", "list"), stored=False,
             deprecation="v1 ComponentStatus is deprecated in v1.19+",
         ),
-        row("ConfigMap", "configmaps", "cm"),
-        row(
+        new_resource("ConfigMap", "configmaps", "cm"),
+        new_resource(
             "Endpoints", "endpoints", "ep", prefix="services/endpoints", created_by_update=True,
             deprecation="v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
         ),
-        row(
+        new_resource(
             "Event", "events", "ev", labels=_EVENT_LABELS, created_by_update=True,
             garbage_collection="Unsupported", ttl=EVENT_TTL, indexed_fields=("involvedObject.name",),
         ),
-        row("LimitRange", "limitranges", "limits", created_by_update=True),
-        row(
+        new_resource("LimitRange", "limitranges", "limits", created_by_update=True),
+        new_resource(
             "Namespace", "namespaces", "ns", _FINALIZE, STATUS,
             namespaced=False, verbs=_NAMESPACE_VERBS, labels=_build_field_selector_labels("status.phase"),
         ),
-        row(
+        new_resource(
             "Node", "nodes", "no", _build_proxy_subresource("NodeProxyOptions"), STATUS,
             namespaced=False, labels=_build_field_selector_labels("spec.unschedulable"), prefix="minions",
         ),
-        row("PersistentVolumeClaim", "persistentvolumeclaims", "pvc", STATUS, returns_deleted=True),
-        row("PersistentVolume", "persistentvolumes", "pv", STATUS, namespaced=False, returns_deleted=True),
-        row(
+        new_resource("PersistentVolumeClaim", "persistentvolumeclaims", "pvc", STATUS, returns_deleted=True),
+        new_resource("PersistentVolume", "persistentvolumes", "pv", STATUS, namespaced=False, returns_deleted=True),
+        new_resource(
             "Pod", "pods", "po", *_POD_SUBRESOURCES,
             categories=_ALL, labels=_POD_LABELS, generation=True, returns_deleted=True,
             indexed_fields=("spec.nodeName",),
         ),
-        row("PodTemplate", "podtemplates", generation=True, returns_deleted=True),
-        row(
+        new_resource("PodTemplate", "podtemplates", generation=True, returns_deleted=True),
+        new_resource(
             "ReplicationController", "replicationcontrollers", "rc", SCALE, STATUS,
             categories=_ALL, labels=_build_field_selector_labels("status.replicas"), generation=True, prefix="controllers",
             garbage_collection="OrphanDependents",
         ),
-        row("ResourceQuota", "resourcequotas", "quota", STATUS, returns_deleted=True),
-        row("Secret", "secrets", labels=_build_field_selector_labels("type")),
-        row("ServiceAccount", "serviceaccounts", "sa", _TOKEN, returns_deleted=True),
-        row(
+        new_resource("ResourceQuota", "resourcequotas", "quota", STATUS, returns_deleted=True),
+        new_resource("Secret", "secrets", labels=_build_field_selector_labels("type")),
+        new_resource("ServiceAccount", "serviceaccounts", "sa", _TOKEN, returns_deleted=True),
+        new_resource(
             "Service", "services", "svc", _build_proxy_subresource("ServiceProxyOptions"), STATUS,
             categories=_ALL, labels=_build_field_selector_labels("spec.clusterIP", "spec.type"), returns_deleted=True,
             created_by_update=True, prefix="services/specs",
@@ -304,21 +304,21 @@ def _core_group_resources() -> tuple[Resource, ...]:
 
 
 def _apps_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("apps", "v1")
+    new_resource = _ResourceFactory("apps", "v1")
     return (
-        row("ControllerRevision", "controllerrevisions"),
-        row("DaemonSet", "daemonsets", "ds", STATUS, categories=_ALL, generation=True),
-        row("Deployment", "deployments", "deploy", SCALE, STATUS, categories=_ALL, generation=True),
-        row("ReplicaSet", "replicasets", "rs", SCALE, STATUS, categories=_ALL, generation=True),
-        row("StatefulSet", "statefulsets", "sts", SCALE, STATUS, categories=_ALL, generation=True),
+        new_resource("ControllerRevision", "controllerrevisions"),
+        new_resource("DaemonSet", "daemonsets", "ds", STATUS, categories=_ALL, generation=True),
+        new_resource("Deployment", "deployments", "deploy", SCALE, STATUS, categories=_ALL, generation=True),
+        new_resource("ReplicaSet", "replicasets", "rs", SCALE, STATUS, categories=_ALL, generation=True),
+        new_resource("StatefulSet", "statefulsets", "sts", SCALE, STATUS, categories=_ALL, generation=True),
     )  # fmt: skip
 
 
 def _batch_group_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("batch", "v1")
+    new_resource = _ResourceFactory("batch", "v1")
     return (
-        row("CronJob", "cronjobs", "cj", STATUS, categories=_ALL, generation=True),
-        row(
+        new_resource("CronJob", "cronjobs", "cj", STATUS, categories=_ALL, generation=True),
+        new_resource(
             "Job", "jobs", "", STATUS,
             categories=_ALL, labels=_JOB_LABELS, generation=True, garbage_collection="OrphanDependents",
         ),
@@ -389,30 +389,30 @@ def _build_apiextensions_resources() -> tuple[Resource, ...]:
 
 
 def _build_certificate_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("certificates.k8s.io", "v1")
+    new_resource = _ResourceFactory("certificates.k8s.io", "v1")
     return (
-        row(
+        new_resource(
             "CertificateSigningRequest", "certificatesigningrequests", "csr", _SubresourceTemplate(name="approval"), STATUS,
             namespaced=False, labels=_SIGNER_LABELS,
         ),
-        row(
+        new_resource(
             "ClusterTrustBundle", "clustertrustbundles",
             namespaced=False, labels=_SIGNER_LABELS, needs_version=True,
         ),
-        row("PodCertificateRequest", "podcertificaterequests", "", STATUS, labels=_POD_CERTIFICATE_LABELS),
+        new_resource("PodCertificateRequest", "podcertificaterequests", "", STATUS, labels=_POD_CERTIFICATE_LABELS),
     )  # fmt: skip
 
 
 def _networking_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("networking.k8s.io", "v1")
+    new_resource = _ResourceFactory("networking.k8s.io", "v1")
     slices = _ResourceFactory("discovery.k8s.io", "v1")
     return (
         slices("EndpointSlice", "endpointslices", generation=True),
-        row("IngressClass", "ingressclasses", namespaced=False, generation=True),
-        row("Ingress", "ingresses", "ing", STATUS, generation=True, prefix="ingress"),
-        row("IPAddress", "ipaddresses", "ip", namespaced=False),
-        row("NetworkPolicy", "networkpolicies", "netpol", generation=True),
-        row("ServiceCIDR", "servicecidrs", "", STATUS, namespaced=False),
+        new_resource("IngressClass", "ingressclasses", namespaced=False, generation=True),
+        new_resource("Ingress", "ingresses", "ing", STATUS, generation=True, prefix="ingress"),
+        new_resource("IPAddress", "ipaddresses", "ip", namespaced=False),
+        new_resource("NetworkPolicy", "networkpolicies", "netpol", generation=True),
+        new_resource("ServiceCIDR", "servicecidrs", "", STATUS, namespaced=False),
     )
 
 
@@ -461,18 +461,18 @@ def _build_node_and_scheduling_resources() -> tuple[Resource, ...]:
 
 
 def _storage_group_resources() -> tuple[Resource, ...]:
-    row = _ResourceFactory("storage.k8s.io", "v1")
+    new_resource = _ResourceFactory("storage.k8s.io", "v1")
     migration = _ResourceFactory("storagemigration.k8s.io", "v1")
     return (
-        row("CSIDriver", "csidrivers", namespaced=False, needs_version=True, returns_deleted=True),
-        row("CSINode", "csinodes", "", STATUS, namespaced=False, needs_version=True, returns_deleted=True),
-        row("CSIStorageCapacity", "csistoragecapacities", needs_version=True),
-        row("StorageClass", "storageclasses", "sc", namespaced=False, returns_deleted=True),
-        row(
+        new_resource("CSIDriver", "csidrivers", namespaced=False, needs_version=True, returns_deleted=True),
+        new_resource("CSINode", "csinodes", "", STATUS, namespaced=False, needs_version=True, returns_deleted=True),
+        new_resource("CSIStorageCapacity", "csistoragecapacities", needs_version=True),
+        new_resource("StorageClass", "storageclasses", "sc", namespaced=False, returns_deleted=True),
+        new_resource(
             "VolumeAttachment", "volumeattachments", "", STATUS,
             namespaced=False, needs_version=True, returns_deleted=True,
         ),
-        row(
+        new_resource(
             "VolumeAttributesClass", "volumeattributesclasses", "vac", namespaced=False, returns_deleted=True
         ),
         migration(

@@ -57,9 +57,9 @@ NODE_METRICS: Final = replace(
 )
 
 
-def _to_metrics_v1_resource(row: Resource) -> Resource:
-    reference = f"kube.api.types.metrics_v1:{row.kind}"
-    return replace(row, version="v1", storage_version="v1", type_reference=reference)
+def _to_metrics_v1_resource(resource: Resource) -> Resource:
+    reference = f"kube.api.types.metrics_v1:{resource.kind}"
+    return replace(resource, version="v1", storage_version="v1", type_reference=reference)
 
 
 POD_METRICS_V1: Final = _to_metrics_v1_resource(POD_METRICS)

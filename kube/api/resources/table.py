@@ -38,7 +38,7 @@ class ResourceTable:
         """``priorities`` maps each (group, version) to its group priority and version priority."""
         self.revision = 0
         self._priorities = dict(priorities or {})
-        self._rows: dict[tuple[str, str, str], Resource] = {}
+        self._resources: dict[tuple[str, str, str], Resource] = {}
         self._kinds: dict[tuple[str, str, str], Resource] = {}
         self._words: dict[str, tuple[Resource, ...]] | None = None
         self._groups: tuple[GroupInfo, ...] | None = None
@@ -46,7 +46,7 @@ class ResourceTable:
         self._announced: set[tuple[str, str]] = set()
         for resource in resources:
             self._put(resource)
-        self._builtin = frozenset(self._rows)
+        self._builtin = frozenset(self._resources)
 
     def copy(self) -> "ResourceTable":
         """Returns an independent copy of the table."""
@@ -62,30 +62,30 @@ class ResourceTable:
 
         Lookups by kind still work, because in-process components keep watching these kinds.
         """
-        for row in self:
-            path = f"{row.group or 'api'}/{row.version}/{row.plural}"
-            parts = tuple(each for each in row.subresources if is_served(f"{path}/{each.name}"))
+        for resource in self:
+            path = f"{resource.group or 'api'}/{resource.version}/{resource.plural}"
+            parts = tuple(each for each in resource.subresources if is_served(f"{path}/{each.name}"))
             if not is_served(path):
-                del self._rows[row.gvr]
-            elif parts != row.subresources:
-                self._rows[row.gvr] = replace(row, subresources=parts)
+                del self._resources[resource.gvr]
+            elif parts != resource.subresources:
+                self._resources[resource.gvr] = replace(resource, subresources=parts)
         self._invalidate_caches()
 
     def __iter__(self) -> Iterator[Resource]:
-        return iter(tuple(self._rows.values()))
+        return iter(tuple(self._resources.values()))
 
     def __len__(self) -> int:
-        return len(self._rows)
+        return len(self._resources)
 
     def __contains__(self, gvr: tuple[str, str, str]) -> bool:
-        return gvr in self._rows
+        return gvr in self._resources
 
     def is_builtin(self, resource: Resource) -> bool:
         return resource.gvr in self._builtin
 
     def get(self, group: str, version: str, plural: str) -> Resource | None:
         """Returns the resource for a group, version and plural name, or None if it is not served."""
-        return self._rows.get((group, version, plural))
+        return self._resources.get((group, version, plural))
 
     def by_kind(self, group: str, version: str, kind: str) -> Resource | None:
         """Returns the resource for a group, version and kind, or None if it is unknown."""
@@ -100,25 +100,35 @@ class ResourceTable:
         """Returns the resources whose plural, singular, short name or kind matches ``word``, ignoring case."""
         if self._words is None:
             words: dict[str, dict[tuple[str, str, str], Resource]] = {}
-            for row in self._sorted_resources():
-                for name in (row.plural, row.singular, row.kind.lower(), *row.short_names):
-                    words.setdefault(name, {})[row.gvr] = row
-            self._words = {name: tuple(rows.values()) for name, rows in words.items()}
+            for resource in self._sorted_resources():
+                for name in (
+                    resource.plural,
+                    resource.singular,
+                    resource.kind.lower(),
+                    *resource.short_names,
+                ):
+                    words.setdefault(name, {})[resource.gvr] = resource
+            self._words = {name: tuple(resources.values()) for name, resources in words.items()}
         return self._words.get(word.lower(), ())
 
     def resources_in_group_version(self, group: str, version: str) -> tuple[Resource, ...]:
-        rows = [row for row in self._rows.values() if row.group_version == (group, version)]
-        return tuple(sorted(rows, key=lambda row: row.plural))
+        resources = [
+            resource for resource in self._resources.values() if resource.group_version == (group, version)
+        ]
+        return tuple(sorted(resources, key=lambda resource: resource.plural))
 
     def has_builtin_group(self, group: str) -> bool:
         """Returns whether the server serves any built-in resource in this API group."""
-        return any(gvr[0] == group and gvr in self._rows for gvr in self._builtin)
+        return any(gvr[0] == group and gvr in self._resources for gvr in self._builtin)
 
     def groups(self) -> tuple[GroupInfo, ...]:
         """Returns the API groups in discovery order, starting with the core group, whose name is empty."""
         if self._groups is None:
             versions: dict[str, set[str]] = {}
-            for group, version in (*self._announced, *(row.group_version for row in self._rows.values())):
+            for group, version in (
+                *self._announced,
+                *(resource.group_version for resource in self._resources.values()),
+            ):
                 versions.setdefault(group, set()).add(version)
             infos = [
                 GroupInfo(group, self._sorted_versions(group, found)) for group, found in versions.items()
@@ -140,8 +150,8 @@ class ResourceTable:
     def list_storage_version_resources(self) -> tuple[Resource, ...]:
         """Returns the storage version of every stored resource. Each has its own watch cache."""
         found: dict[str, Resource] = {}
-        for row in self._rows.values():
-            if (home := self.storage_resource_for(row)) is not None:
+        for resource in self._resources.values():
+            if (home := self.storage_resource_for(resource)) is not None:
                 found.setdefault(home.prefix(), home)
         return tuple(found.values())
 
@@ -163,9 +173,11 @@ class ResourceTable:
         gvr = (group, version, plural)
         if gvr in self._builtin:
             raise ValueError(f"{plural}.{group} {version} is built in")
-        row = self._rows.pop(gvr)
-        self._kinds.pop(row.gvk, None)
-        if (group, version) not in self._announced and not any(each[:2] == gvr[:2] for each in self._rows):
+        resource = self._resources.pop(gvr)
+        self._kinds.pop(resource.gvk, None)
+        if (group, version) not in self._announced and not any(
+            each[:2] == gvr[:2] for each in self._resources
+        ):
             self._priorities.pop((group, version), None)
         self._invalidate_caches()
 
@@ -184,10 +196,10 @@ class ResourceTable:
         self._invalidate_caches()
 
     def _put(self, resource: Resource) -> None:
-        replaced = self._rows.get(resource.gvr)
+        replaced = self._resources.get(resource.gvr)
         if replaced is not None:
             self._kinds.pop(replaced.gvk, None)
-        self._rows[resource.gvr] = resource
+        self._resources[resource.gvr] = resource
         self._kinds[resource.gvk] = resource
         self._invalidate_caches()
 
@@ -216,7 +228,9 @@ class ResourceTable:
 
     def _sorted_resources(self) -> list[Resource]:
         order = {group_version: at for at, group_version in enumerate(self.group_versions())}
-        return sorted(self._rows.values(), key=lambda row: (order[row.group_version], row.plural))
+        return sorted(
+            self._resources.values(), key=lambda resource: (order[resource.group_version], resource.plural)
+        )
 
 
 def build_builtin_resource_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceTable:
@@ -253,8 +267,8 @@ def make_is_resource_served_check(
 
 def list_runtime_config_keys() -> set[str]:
     """Returns the valid keys for ``--runtime-config``."""
-    versions = {row: f"{row.group or 'api'}/{row.version}" for row in BUILTIN}
-    resources = (f"{version}/{row.plural}" for row, version in versions.items())
+    versions = {resource: f"{resource.group or 'api'}/{resource.version}" for resource in BUILTIN}
+    resources = (f"{version}/{resource.plural}" for resource, version in versions.items())
     return {"api/all", "api/ga", "api/beta", *versions.values(), *resources}
 
 
@@ -263,8 +277,8 @@ def _build_served_resource_table(runtime_config: tuple[tuple[str, bool], ...]) -
     config = dict(runtime_config)
     off = {(group.name, version) for group in GROUPS for version in group.off_by_default}
 
-    def is_served(row: Resource) -> bool:
-        fallback = config.get("api/all", row.group_version not in off)
-        return config.get(row.api_version, fallback)
+    def is_served(resource: Resource) -> bool:
+        fallback = config.get("api/all", resource.group_version not in off)
+        return config.get(resource.api_version, fallback)
 
-    return ResourceTable((row for row in BUILTIN if is_served(row)), PRIORITIES)
+    return ResourceTable((resource for resource in BUILTIN if is_served(resource)), PRIORITIES)

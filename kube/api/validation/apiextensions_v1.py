@@ -30,18 +30,18 @@ _STRATEGIES: Final = ("None", "Webhook")
 _WEBHOOK_ONLY_MESSAGE: Final = "should not be set when strategy is not set to Webhook"
 
 
-def validate_crd(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
-    wanted = f"{definition.spec.names.plural}.{definition.spec.group}"
+def validate_crd(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
+    wanted = f"{crd.spec.names.plural}.{crd.spec.group}"
 
     def check_name(name: str, prefix: bool) -> Complaints:
         complaints = names.name_is_dns_subdomain(name, prefix)
         return complaints if name == wanted else (*complaints, 'must be spec.names.plural+"."+spec.group')
 
-    validate_object_meta(definition.metadata, False, check_name, field, any_finalizer=True)
-    _validate_spec(definition.spec, field.child("spec"))
-    _validate_status(definition, field.child("status"))
-    _validate_approval(definition, field)
-    _validate_pruning(definition.spec, field.child("spec", "preserveUnknownFields"))
+    validate_object_meta(crd.metadata, False, check_name, field, any_finalizer=True)
+    _validate_spec(crd.spec, field.child("spec"))
+    _validate_status(crd, field.child("status"))
+    _validate_approval(crd, field)
+    _validate_pruning(crd.spec, field.child("spec", "preserveUnknownFields"))
 
 
 def validate_crd_update(
@@ -87,14 +87,14 @@ def _validate_ca_bundle(
         field.report_invalid(bundle, why)
 
 
-def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
+def _validate_status(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     """Validates a CRD's status. Every stored version must still be listed in the spec."""
-    _validate_names(definition.status.accepted_names, field.child("acceptedNames"))
-    stored, at = definition.status.stored_versions, field.child("storedVersions")
+    _validate_names(crd.status.accepted_names, field.child("acceptedNames"))
+    stored, at = crd.status.stored_versions, field.child("storedVersions")
     if not stored:
         at.report_invalid(stored, "must have at least one stored version")
         return
-    versions = {version.name: version.storage for version in definition.spec.versions}
+    versions = {version.name: version.storage for version in crd.spec.versions}
     for name, is_storage in versions.items():
         if is_storage and name not in stored:
             at.report_invalid(stored, f"must have the storage version {name}")
@@ -108,14 +108,14 @@ def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, fiel
             )
 
 
-def _validate_approval(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
+def _validate_approval(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     """Checks that a CRD in a protected Kubernetes API group has a valid approval annotation."""
-    state, text = get_approval_status(definition)
+    state, text = get_approval_status(crd)
     at = field.child("metadata", "annotations").key(API_APPROVED_ANNOTATION)
     if state == "MissingAnnotation":
         at.required(text)
     elif state == "InvalidAnnotation":
-        at.report_invalid(definition.metadata.annotations[API_APPROVED_ANNOTATION], text)
+        at.report_invalid(crd.metadata.annotations[API_APPROVED_ANNOTATION], text)
 
 
 def _validate_pruning(spec: apiextensions_v1.CustomResourceDefinitionSpec, field: Field) -> None:

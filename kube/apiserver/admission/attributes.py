@@ -51,8 +51,8 @@ def build_attributes(ctx: AdmissionContext) -> AdmissionAttributes:
 
 def request_body_resource(resource: Resource, subresource: str) -> Resource | Subresource:
     """Returns the resource or subresource that defines the kind of the request body."""
-    row = resource.subresource(subresource) if subresource else None
-    return resource if row is None or row.kind == resource.kind else row
+    api_resource = resource.subresource(subresource) if subresource else None
+    return resource if api_resource is None or api_resource.kind == resource.kind else api_resource
 
 
 def request_gvk(resource: Resource, subresource: str) -> GVK:
@@ -61,14 +61,14 @@ def request_gvk(resource: Resource, subresource: str) -> GVK:
 
 
 def build_admission_request(
-    ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
+    ctx: AdmissionContext, attributes: AdmissionAttributes, resource: Resource
 ) -> AdmissionRequest:
-    """Builds the AdmissionRequest for webhooks and CEL, without `object` and `oldObject`. `row` is the
+    """Builds the AdmissionRequest for webhooks and CEL, without `object` and `oldObject`. `resource` is the
     resource, in the API version that matched the admission rules.
     """
     return AdmissionRequest(
-        kind=_to_meta_gvk(request_gvk(row, attributes.subresource)),
-        resource=_to_meta_gvr(row),
+        kind=_to_meta_gvk(request_gvk(resource, attributes.subresource)),
+        resource=_to_meta_gvr(resource),
         sub_resource=attributes.subresource,
         request_kind=_to_meta_gvk(attributes.kind),
         request_resource=_to_meta_gvr(attributes.resource),
@@ -87,8 +87,10 @@ def _to_meta_gvk(gvk: GVK) -> meta_v1.GroupVersionKind:
     return meta_v1.GroupVersionKind(group=group, version=version, kind=kind)
 
 
-def _to_meta_gvr(row: Resource) -> meta_v1.GroupVersionResource:
-    return meta_v1.GroupVersionResource(group=row.group, version=row.version, resource=row.plural)
+def _to_meta_gvr(resource: Resource) -> meta_v1.GroupVersionResource:
+    return meta_v1.GroupVersionResource(
+        group=resource.group, version=resource.version, resource=resource.plural
+    )
 
 
 def to_raw_json(obj: Any) -> Raw:

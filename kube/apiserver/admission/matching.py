@@ -88,7 +88,13 @@ def find_matching_resource(
             return requested
         others = equivalents(requested) if criteria.any_version and rules else ()
         return next(
-            (row for rule in rules for row in others if rule_matches_request(rule, attributes, row)), None
+            (
+                resource
+                for rule in rules
+                for resource in others
+                if rule_matches_request(rule, attributes, resource)
+            ),
+            None,
         )
 
     return None if find_match(criteria.excluded) is not None else find_match(criteria.rules)
@@ -140,14 +146,16 @@ class AdmissionRequestMatcher:
 
         Raises ApiError: 404 if the namespace does not exist, or 500 if a selector is malformed.
         """
-        row = find_matching_resource(criteria, attributes, self._versions.equivalent_resources)
-        if row is None or not matches_object_selector(criteria.object_selector, ctx.object, ctx.old_object):
+        resource = find_matching_resource(criteria, attributes, self._versions.equivalent_resources)
+        if resource is None or not matches_object_selector(
+            criteria.object_selector, ctx.object, ctx.old_object
+        ):
             return None
         if not await self._matches_namespace(criteria.namespace_selector, ctx, attributes):
             return None
         if criteria.error:
             raise internal_error(criteria.error)
-        return row
+        return resource
 
     async def get_namespace(self, name: str) -> Any:
         """Returns the Namespace. Raises ApiError (404) if it does not exist."""

@@ -44,33 +44,35 @@ class VersionConverter:
         found = self._equivalents.get(resource.gvr)
         if found is None:
             found = tuple(
-                row
-                for row in self._registry.table
-                if row.stored and row.prefix() == resource.prefix() and row.gvr != resource.gvr
+                api_resource
+                for api_resource in self._registry.table
+                if api_resource.stored
+                and api_resource.prefix() == resource.prefix()
+                and api_resource.gvr != resource.gvr
             )
             self._equivalents[resource.gvr] = found
         return found
 
     async def convert_request(
-        self, ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
+        self, ctx: AdmissionContext, attributes: AdmissionAttributes, resource: Resource
     ) -> "VersionedAdmissionRequest":
-        """Converts the request to the API version of the resource `row`. Raises ApiError if a conversion
+        """Converts the request to the API version of the resource `resource`. Raises ApiError if a conversion
         webhook fails.
         """
         new, old = ctx.object, ctx.old_object
-        if request_body_resource(row, attributes.subresource) is row:
+        if request_body_resource(resource, attributes.subresource) is resource:
             new, old = (
-                await self._convert_to_api_version(new, row),
-                await self._convert_to_api_version(old, row),
+                await self._convert_to_api_version(new, resource),
+                await self._convert_to_api_version(old, resource),
             )
-        return VersionedAdmissionRequest(ctx, attributes, row, (new, old), self._authorizer)
+        return VersionedAdmissionRequest(ctx, attributes, resource, (new, old), self._authorizer)
 
-    async def _convert_to_api_version(self, obj: Any, row: Resource) -> Any:
-        if obj is None or (obj.api_version == row.api_version and obj.kind == row.kind):
+    async def _convert_to_api_version(self, obj: Any, resource: Resource) -> Any:
+        if obj is None or (obj.api_version == resource.api_version and obj.kind == resource.kind):
             return obj
-        if row.objects.is_converted_by_webhook:
-            return await self._registry.find_handlers(row).rest.storage.converted(obj)
-        return row.objects.convert_to_own_version(obj)
+        if resource.objects.is_converted_by_webhook:
+            return await self._registry.find_handlers(resource).rest.storage.converted(obj)
+        return resource.objects.convert_to_own_version(obj)
 
     async def decode_mutated(
         self, versioned: "VersionedAdmissionRequest", data: bytes, *, strict: bool = False
@@ -80,10 +82,10 @@ class VersionConverter:
 
         Raises DecodeError if the data is invalid. With `strict`, unknown fields are also an error.
         """
-        row = versioned.row
-        body = request_body_resource(row, versioned.attributes.subresource)
+        resource = versioned.row
+        body = request_body_resource(resource, versioned.attributes.subresource)
         obj = await offload(partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE))
-        if body is not row:
+        if body is not resource:
             return obj
         return await self._convert_to_api_version(
             obj, self._registry.find_handlers(versioned.attributes.resource).resource
@@ -110,13 +112,13 @@ class VersionedAdmissionRequest:
         self,
         ctx: AdmissionContext,
         attributes: AdmissionAttributes,
-        row: Resource,
+        resource: Resource,
         objects: tuple[Any, Any],
         authorizer: Authorizer,
     ) -> None:
         """`objects` is the pair (new object, old object)."""
         self.attributes = attributes
-        self.row = row
+        self.row = resource
         self.object, self.old_object = objects
         self._authorizer = authorizer
         self._ctx = ctx

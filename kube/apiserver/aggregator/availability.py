@@ -33,10 +33,10 @@ async def check_availability(
     assert reference is not None
     url = f"https://{reference.name}.{reference.namespace}.svc:{reference.port}{discovery_path(service)}"
     try:
-        answer = await discover(service)
-        if not 200 <= answer.status < 300:
-            raise OutgoingRequestError(f"bad status from {url}: {answer.status}")
-        return CHECKS_PASSED_CONDITION, await offload(partial(_decode_resource_list, answer.body))
+        response = await discover(service)
+        if not 200 <= response.status < 300:
+            raise OutgoingRequestError(f"bad status from {url}: {response.status}")
+        return CHECKS_PASSED_CONDITION, await offload(partial(_decode_resource_list, response.body))
     except (ApiError, OutgoingRequestError, DecodeError) as error:
         why = f"failing or missing response from {url}: {error}"
         return ("False", "FailedDiscoveryCheck", why), None

@@ -254,20 +254,28 @@ class Aggregator:
         `found` is None.
         """
         table = self._table
-        rows = (
+        resources = (
             {}
             if found is None
-            else {row.plural: row for row in remote_resources.resources_from_discovery(*group_version, found)}
+            else {
+                resource.plural: resource
+                for resource in remote_resources.resources_from_discovery(*group_version, found)
+            }
         )
-        for row in table.resources_in_group_version(*group_version):
-            if isinstance(row, remote_resources.RemoteResource) and rows.get(row.plural) != row:
-                table.remove(*row.gvr)
-        for row in rows.values():
+        for resource in table.resources_in_group_version(*group_version):
+            if (
+                isinstance(resource, remote_resources.RemoteResource)
+                and resources.get(resource.plural) != resource
+            ):
+                table.remove(*resource.gvr)
+        for resource in resources.values():
             self._registry.install(
-                ResourceHandlers(resource=row, rest=ExtensionServerRestHandler(self.get_extension_server))
+                ResourceHandlers(
+                    resource=resource, rest=ExtensionServerRestHandler(self.get_extension_server)
+                )
             )
-            if row.gvr not in table:
-                table.add(row)
+            if resource.gvr not in table:
+                table.add(resource)
 
 
 class _ChangeCallbackWatchSink:

@@ -49,10 +49,10 @@ class _ExtensionOpenAPIDocuments:
     async def refresh_v3_document_url(self) -> None:
         """Refreshes the URL of the server's OpenAPI v3 document."""
         try:
-            answer = await self.server.send_request("GET", "/openapi/v3", _OPENAPI_READER_USER)
-            self._has_v3 = answer.status != 404
+            response = await self.server.send_request("GET", "/openapi/v3", _OPENAPI_READER_USER)
+            self._has_v3 = response.status != 404
             if self._has_v3:
-                entry = msgspec.json.decode(answer.body, type=ensure_decoder(_OpenApiIndex)).paths.get(
+                entry = msgspec.json.decode(response.body, type=ensure_decoder(_OpenApiIndex)).paths.get(
                     self.path
                 )
                 self.url = "" if entry is None else entry.url
@@ -69,14 +69,14 @@ class _ExtensionOpenAPIDocuments:
             return known
         headers = () if known is None else (("If-None-Match", known.etag),)
         try:
-            answer = await self.server.send_request(
+            response = await self.server.send_request(
                 "GET", "/openapi/v2", _OPENAPI_READER_USER, headers=headers, limit=MAX_BYTES
             )
         except OutgoingRequestError:
             return known
-        if answer.status == 200:
-            etag = answer.headers.get("ETag") or sha512(answer.body).hexdigest()
-            self._v2 = ExtensionServerDocument(*self.server.group_version, answer.body, etag)
+        if response.status == 200:
+            etag = response.headers.get("ETag") or sha512(response.body).hexdigest()
+            self._v2 = ExtensionServerDocument(*self.server.group_version, response.body, etag)
         return self._v2
 
     async def fetch_v3(self, target: str) -> HttpResponse:
@@ -84,11 +84,11 @@ class _ExtensionOpenAPIDocuments:
         if not self._has_v3 and self._v2 is not None:
             return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
         try:
-            answer = await self.server.send_request("GET", target, _OPENAPI_READER_USER, limit=MAX_BYTES)
+            response = await self.server.send_request("GET", target, _OPENAPI_READER_USER, limit=MAX_BYTES)
         except OutgoingRequestError as error:
             return text_response(503, f"error trying to reach service: {error}\n")
-        headers = [(name, answer.headers[name]) for name in _FORWARDED_HEADERS if name in answer.headers]
-        return HttpResponse(answer.status, answer.body, answer.headers.get("Content-Type", ""), headers)
+        headers = [(name, response.headers[name]) for name in _FORWARDED_HEADERS if name in response.headers]
+        return HttpResponse(response.status, response.body, response.headers.get("Content-Type", ""), headers)
 
 
 class ExtensionDocuments:

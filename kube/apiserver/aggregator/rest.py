@@ -52,14 +52,14 @@ class ExtensionServerRestHandler:
         sent = http_codec.encode_request(request)
         path = f"{quote(sent.path)}?{urlencode(sent.query)}"
         try:
-            answer = await server.send_request(sent.method, path, ctx.user, body=sent.body)
+            response = await server.send_request(sent.method, path, ctx.user, body=sent.body)
         except OutgoingRequestError as error:
             raise generic_server_response(
                 503, "", server_message=f"error trying to reach service: {error}"
             ) from error
-        if answer.status not in _SUCCESS_STATUS_CODES:
-            raise error_from_response(answer.status, sent.method, answer.headers, answer.body)
-        return http_codec.decode_response(request, answer.body)
+        if response.status not in _SUCCESS_STATUS_CODES:
+            raise error_from_response(response.status, sent.method, response.headers, response.body)
+        return http_codec.decode_response(request, response.body)
 
 
 class DiscoveryRest:

@@ -60,7 +60,7 @@ class CrdController:
         self._rng = chance
         self._tasks = TaskOwner("custom resources")
         self._log = get_logger(__name__)
-        self._definitions: dict[str, CustomResourceDefinition] = {}
+        self._crds: dict[str, CustomResourceDefinition] = {}
         self._is_started = False
         self._unchecked: set[str] = set()
         """The names of CRDs that another API server stored. Their schemas have not been checked here and
@@ -76,7 +76,7 @@ class CrdController:
         await self._storage.watch(WatchOptions(), self)
         self._is_started = True
         stored = {entry.object.metadata.name for entry in self._storage.peek_all()}
-        for name in tuple(self._definitions):  # drop CRDs deleted while the watch was down
+        for name in tuple(self._crds):  # drop CRDs deleted while the watch was down
             if name not in stored:
                 self._on_crd_deleted(name)
 
@@ -87,55 +87,55 @@ class CrdController:
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
         for event in events:
-            definition: CustomResourceDefinition = event.entry.object
+            crd: CustomResourceDefinition = event.entry.object
             if event.type == "DELETED":
-                self._on_crd_deleted(definition.metadata.name)
+                self._on_crd_deleted(crd.metadata.name)
             else:
-                self._on_crd_changed(definition)
+                self._on_crd_changed(crd)
         return True
 
     def closed(self, _: ApiError | None) -> None:
         restart_watch("customresourcedefinitions", self.start, self._tasks, self._clock)
 
-    def _on_crd_changed(self, definition: CustomResourceDefinition) -> None:
-        name = definition.metadata.name
-        self._definitions[name] = definition
-        if not (self._is_started or conditions.is_condition_true(definition, conditions.ESTABLISHED)):
+    def _on_crd_changed(self, crd: CustomResourceDefinition) -> None:
+        name = crd.metadata.name
+        self._crds[name] = crd
+        if not (self._is_started or conditions.is_condition_true(crd, conditions.ESTABLISHED)):
             self._unchecked.add(name)
         try:
-            self._serving().install_or_update(definition)
+            self._serving().install_or_update(crd)
         except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
-        self._sync_crd_group(definition.spec.group)
+        self._sync_crd_group(crd.spec.group)
 
     def _on_crd_deleted(self, name: str) -> None:
-        definition = self._definitions.pop(name)
+        crd = self._crds.pop(name)
         self._unchecked.discard(name)
         self._serving().remove(name)
-        self._sync_crd_group(definition.spec.group)
+        self._sync_crd_group(crd.spec.group)
 
     # -- status
 
     def _crds_in_group(self, group: str) -> list[CustomResourceDefinition]:
-        return [each for each in self._definitions.values() if each.spec.group == group]
+        return [each for each in self._crds.values() if each.spec.group == group]
 
-    def _compute_status(self, definition: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
+    def _compute_status(self, crd: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
         now = self._clock.now()
-        status = conditions.compute_crd_status(definition, self._crds_in_group(definition.spec.group), now)
-        name = definition.metadata.name
-        if name in self._unchecked or conditions.is_condition_true(definition, conditions.NON_STRUCTURAL):
-            status = conditions.with_structural_condition(definition, status, now)
+        status = conditions.compute_crd_status(crd, self._crds_in_group(crd.spec.group), now)
+        name = crd.metadata.name
+        if name in self._unchecked or conditions.is_condition_true(crd, conditions.NON_STRUCTURAL):
+            status = conditions.with_structural_condition(crd, status, now)
             if find_condition(status.conditions, conditions.NON_STRUCTURAL) is None:
                 self._unchecked.discard(name)
         return status
 
     def _sync_crd_group(self, group: str) -> None:
         """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting for."""
-        for definition in self._crds_in_group(group):
-            name = definition.metadata.name
-            if self._compute_status(definition) is not definition.status:
+        for crd in self._crds_in_group(group):
+            name = crd.metadata.name
+            if self._compute_status(crd) is not crd.status:
                 self._due[name] = None
-            if conditions.is_being_cleaned_up(definition) and name not in self._cleaning:
+            if conditions.is_being_cleaned_up(crd) and name not in self._cleaning:
                 self._cleaning.add(name)
                 self._tasks.start(self._finalize_crd(name), name=f"delete objects of {name}")
         if self._due and not self._is_working:
@@ -148,11 +148,11 @@ class CrdController:
         while self._due:
             name = next(iter(self._due))
             del self._due[name]
-            definition = self._definitions.get(name)
-            if definition is None or (status := self._compute_status(definition)) is definition.status:
+            crd = self._crds.get(name)
+            if crd is None or (status := self._compute_status(crd)) is crd.status:
                 continue
             try:
-                await self._client.update_status(replace(definition, status=status))
+                await self._client.update_status(replace(crd, status=status))
                 attempt = 0
             except ApiError as error:
                 if is_conflict(error) or is_not_found(error):
@@ -168,11 +168,9 @@ class CrdController:
     async def _finalize_crd(self, name: str) -> None:
         """Deletes all objects of a CRD, then removes its cleanup finalizer."""
         attempt, deadline = 0, self._clock.monotonic() + _CLEANUP_SECONDS
-        while (definition := self._definitions.get(name)) is not None and conditions.is_being_cleaned_up(
-            definition
-        ):
+        while (crd := self._crds.get(name)) is not None and conditions.is_being_cleaned_up(crd):
             try:
-                await self._try_finalize_crd(definition, deadline)
+                await self._try_finalize_crd(crd, deadline)
             except ApiError as error:
                 if not is_conflict(error) and not is_not_found(error):
                     self._log.warning(
@@ -182,39 +180,35 @@ class CrdController:
             attempt += 1
         self._cleaning.discard(name)
 
-    async def _try_finalize_crd(self, definition: CustomResourceDefinition, deadline: float) -> None:
+    async def _try_finalize_crd(self, crd: CustomResourceDefinition, deadline: float) -> None:
         """Makes one attempt to delete a CRD's objects, and records the outcome in its status. Raises ApiError."""
-        condition = find_condition(definition.status.conditions, conditions.TERMINATING)
+        condition = find_condition(crd.status.conditions, conditions.TERMINATING)
         if condition is None or condition.reason == conditions.DELETION_PENDING.reason:
-            status = conditions.with_condition(
-                definition.status, conditions.DELETION_IN_PROGRESS, self._clock.now()
-            )
-            definition = await self._client.update_status(replace(definition, status=status))
+            status = conditions.with_condition(crd.status, conditions.DELETION_IN_PROGRESS, self._clock.now())
+            crd = await self._client.update_status(replace(crd, status=status))
         try:
-            outcome = await self._delete_objects(definition)
+            outcome = await self._delete_objects(crd)
         except ApiError as error:
             outcome = conditions.deletion_failed_condition(error.message)
         if outcome is conditions.DELETION_IN_PROGRESS and self._clock.monotonic() > deadline:
             outcome = conditions.DELETION_OVERDUE
-        status = conditions.with_condition(definition.status, outcome, self._clock.now())
-        meta = definition.metadata
+        status = conditions.with_condition(crd.status, outcome, self._clock.now())
+        meta = crd.metadata
         if outcome.status == "False":
             meta = replace(
                 meta,
                 finalizers=tuple(each for each in meta.finalizers if each != conditions.CLEANUP_FINALIZER),
             )
-        if status is not definition.status or meta is not definition.metadata:
-            await self._client.update_status(replace(definition, status=status, metadata=meta))
+        if status is not crd.status or meta is not crd.metadata:
+            await self._client.update_status(replace(crd, status=status, metadata=meta))
 
-    async def _delete_objects(
-        self, definition: CustomResourceDefinition
-    ) -> CustomResourceDefinitionCondition:
+    async def _delete_objects(self, crd: CustomResourceDefinition) -> CustomResourceDefinitionCondition:
         """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises ApiError."""
-        store = self._serving().get_store(definition.metadata.name)
+        store = self._serving().get_store(crd.metadata.name)
         if store is None:
             return (
                 conditions.OVERLAPS_BUILT_IN_CONDITION
-                if conditions.collides_with_builtin_resource(definition)
+                if conditions.collides_with_builtin_resource(crd)
                 else conditions.NEVER_ESTABLISHED
             )
         context = Context(

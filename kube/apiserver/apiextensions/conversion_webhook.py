@@ -41,10 +41,8 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 class WebhookConverter:
     """Converts custom objects between versions by calling the CRD's webhook. Implements ``CustomObjectConverter``."""
 
-    def __init__(
-        self, definition: CustomResourceDefinition, client: WebhookClient, chance: SeededRandom
-    ) -> None:
-        conversion = definition.spec.conversion
+    def __init__(self, crd: CustomResourceDefinition, client: WebhookClient, rng: SeededRandom) -> None:
+        conversion = crd.spec.conversion
         assert conversion is not None
         assert conversion.webhook is not None
         assert conversion.webhook.client_config is not None
@@ -54,7 +52,7 @@ class WebhookConverter:
         accepted = conversion.webhook.conversion_review_versions
         self._version = next((version for version in accepted if version in VERSIONS), "v1")
         self._client = client
-        self._rng = chance
+        self._rng = rng
 
     async def __call__(
         self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
@@ -73,7 +71,7 @@ class WebhookConverter:
         request = {"uid": uid, "desiredAPIVersion": wanted.api_version, "objects": encoded}
         review = {"kind": "ConversionReview", "apiVersion": f"{_GROUP}/{self._version}", "request": request}
         try:
-            answer = await self._client.request(
+            response = await self._client.request(
                 self._target,
                 "POST",
                 path=_TIMEOUT_QUERY,
@@ -82,11 +80,11 @@ class WebhookConverter:
                 seconds=WEBHOOK_TIMEOUT_SECONDS,
                 limit=MAX_BYTES,
             )
-            if answer.status != 200:
+            if response.status != 200:
                 raise _InvalidResponseError(
                     'an error on the server ("unknown") has prevented the request from succeeding'
                 )
-            converted = await offload(partial(_parse_conversion_response, answer.body, uid, self._version))
+            converted = await offload(partial(_parse_conversion_response, response.body, uid, self._version))
         except (OutgoingRequestError, _InvalidResponseError) as error:
             raise _conversion_error(f"{subject} failed: {error}") from None
         if len(converted) != len(objects):

@@ -25,10 +25,10 @@ admission see this value, as they do upstream.
 
 def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
     """Returns the scale field paths of the requested CRD version."""
-    row = ctx.resource
-    assert isinstance(row, CustomResource)
-    assert row.scale_subresource is not None
-    return row.scale_subresource
+    resource = ctx.resource
+    assert isinstance(resource, CustomResource)
+    assert resource.scale_subresource is not None
+    return resource.scale_subresource
 
 
 class CustomScaleRest(ScaleRest):

@@ -53,13 +53,13 @@ class _ServedCrd(Struct, frozen=True):
     store: Store
     """The store of all objects, in the storage version."""
 
-    def is_current(self, definition: CustomResourceDefinition) -> bool:
+    def is_current(self, crd: CustomResourceDefinition) -> bool:
         """Returns whether the served resources still match the CRD."""
         mine = self.definition
         return (mine.metadata.uid, mine.spec, mine.status.accepted_names) == (
-            definition.metadata.uid,
-            definition.spec,
-            definition.status.accepted_names,
+            crd.metadata.uid,
+            crd.spec,
+            crd.status.accepted_names,
         )
 
 
@@ -95,58 +95,58 @@ class CrdInstaller:
         served = self._served.get(name)
         return None if served is None else served.store
 
-    def install_or_update(self, definition: CustomResourceDefinition) -> None:
+    def install_or_update(self, crd: CustomResourceDefinition) -> None:
         """Starts serving a new or changed CRD if its names have been accepted."""
-        name = definition.metadata.name
+        name = crd.metadata.name
         served = self._served.get(name)
-        if served is None or not served.is_current(definition):
+        if served is None or not served.is_current(crd):
             self.remove(name)
-            if not is_crd_served(definition):
+            if not is_crd_served(crd):
                 return
-            served = self._served[name] = self._install_resources(definition)
-        if definition.metadata.deletion_timestamp is not None:
+            served = self._served[name] = self._install_resources(crd)
+        if crd.metadata.deletion_timestamp is not None:
             self._mark_terminating(served)
 
     def _mark_terminating(self, served: _ServedCrd) -> None:
         """Rejects the creation of new objects while the CRD is terminating."""
-        for strategy, row in zip(served.strategies, served.rows, strict=False):
+        for strategy, resource in zip(served.strategies, served.rows, strict=False):
             if not strategy.is_terminating:
                 strategy.is_terminating = True
-                self._registry.table.add(replace(row, is_terminating=True))
+                self._registry.table.add(replace(resource, is_terminating=True))
 
     def remove(self, name: str) -> None:
         served = self._served.pop(name, None)
         if served is None:
             return
-        for row in served.rows:
-            self._registry.table.remove(*row.gvr)
-            self._registry.uninstall_resource(row)
+        for resource in served.rows:
+            self._registry.table.remove(*resource.gvr)
+            self._registry.uninstall_resource(resource)
         self._storages.remove(served.store.resource)
 
-    def _install_resources(self, definition: CustomResourceDefinition) -> _ServedCrd:
-        stored = storage_resource(definition)
+    def _install_resources(self, crd: CustomResourceDefinition) -> _ServedCrd:
+        stored = storage_resource(crd)
         inner = self._storages.storage(stored, {})
         by_webhook = stored.own_objects.is_converted_by_webhook
-        convert = self._converters(definition) if by_webhook else convert_without_webhook
+        convert = self._converters(crd) if by_webhook else convert_without_webhook
         table = self._registry.table
         # A CRD must not replace a built-in resource, so skip resources that are already served.
-        rows = tuple(row for row in iter_served_custom_resources(definition) if table.get(*row.gvr) is None)
+        resources = tuple(
+            resource for resource in iter_served_custom_resources(crd) if table.get(*resource.gvr) is None
+        )
         strategies = []
-        if not is_condition_true(definition, ESTABLISHED) and ca_bundle_error(
-            get_conversion_webhook_ca_bundle(definition)
-        ):
-            rows = tuple(replace(row, is_announced=False) for row in rows)
-            for row in rows:
-                self._registry.install(ResourceHandlers(resource=row, rest=_AlwaysFailingRestHandler()))
-                table.add(row)
-            return _ServedCrd(definition, rows, (), Store(CustomResourceStrategy(stored), inner))
-        for row in rows:
-            storage = VersionStorage(inner, row.own_objects, stored.own_objects, convert, self._tasks)
-            strategy = CustomResourceStrategy(row)
+        if not is_condition_true(crd, ESTABLISHED) and ca_bundle_error(get_conversion_webhook_ca_bundle(crd)):
+            resources = tuple(replace(resource, is_announced=False) for resource in resources)
+            for resource in resources:
+                self._registry.install(ResourceHandlers(resource=resource, rest=_AlwaysFailingRestHandler()))
+                table.add(resource)
+            return _ServedCrd(crd, resources, (), Store(CustomResourceStrategy(stored), inner))
+        for resource in resources:
+            storage = VersionStorage(inner, resource.own_objects, stored.own_objects, convert, self._tasks)
+            strategy = CustomResourceStrategy(resource)
             strategies.append(strategy)
             self._registry.install(_build_rest_handlers(strategy, storage))
-            table.add(row)
-        return _ServedCrd(definition, rows, tuple(strategies), Store(CustomResourceStrategy(stored), inner))
+            table.add(resource)
+        return _ServedCrd(crd, resources, tuple(strategies), Store(CustomResourceStrategy(stored), inner))
 
 
 def _build_rest_handlers(strategy: CustomResourceStrategy, storage: Storage) -> ResourceHandlers:

@@ -149,12 +149,12 @@ class CustomResourceStrategy(Strategy):
     def validate_scale_fields(
         self, tree: Mapping[str, JsonTree], *, with_spec: bool = True
     ) -> Iterable[FieldError]:
-        row = self.resource
-        assert isinstance(row, CustomResource)
+        resource = self.resource
+        assert isinstance(resource, CustomResource)
         return (
             ()
-            if row.scale_subresource is None
-            else scale_errors(tree, row.scale_subresource, with_spec=with_spec)
+            if resource.scale_subresource is None
+            else scale_errors(tree, resource.scale_subresource, with_spec=with_spec)
         )
 
     def validate_embedded_resources(self, tree: JsonTree) -> Iterable[FieldError]:

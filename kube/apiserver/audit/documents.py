@@ -44,8 +44,8 @@ def strip_managed_fields(document: bytes) -> bytes:
     return strip_object_managed_fields(msgspec.json.encode(members))
 
 
-def _strip_row_managed_fields(row: Raw) -> bytes:
-    members = _RAW_OBJECT_DECODER.decode(row)
+def _strip_row_managed_fields(resource: Raw) -> bytes:
+    members = _RAW_OBJECT_DECODER.decode(resource)
     if bytes(members.get("object", b"null")) != b"null":
         members["object"] = Raw(strip_object_managed_fields(members["object"]))
     return msgspec.json.encode(members)

@@ -151,13 +151,13 @@ class Auditor:
         return record
 
     def log_unauthenticated(
-        self, request: HttpRequest, attributes: Attributes, audit_id: str, answer: HttpResponse
+        self, request: HttpRequest, attributes: Attributes, audit_id: str, response: HttpResponse
     ) -> None:
         """Logs the single audit event for a request that failed authentication."""
         record = self._create_record(request, attributes, audit_id)
         if record is not None:
-            record.event["responseStatus"] = {"metadata": {}, "code": answer.status}
-            _add_response_body(record, answer.document)
+            record.event["responseStatus"] = {"metadata": {}, "code": response.status}
+            _add_response_body(record, response.document)
             self._write_event(record, STARTED)
 
     def _create_record(

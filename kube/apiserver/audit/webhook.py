@@ -92,7 +92,7 @@ class WebhookBackend:
             if attempt:
                 await self._clock.sleep(_BACKOFF.delay(attempt - 1))
             try:
-                answer = await self._client.request(
+                response = await self._client.request(
                     self._options.target,
                     "POST",
                     headers=_HEADERS,
@@ -102,7 +102,7 @@ class WebhookBackend:
             except OutgoingRequestError as error:
                 why = str(error)
             else:
-                if 200 <= answer.status < 300:
+                if 200 <= response.status < 300:
                     return
-                why = f"the server answered {answer.status}"
+                why = f"the server answered {response.status}"
         self._log.error("audit events lost", events=len(batch), error=why)

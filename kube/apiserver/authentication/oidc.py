@@ -194,8 +194,8 @@ class OidcAuthenticator:
             source = listed.sources[listed.names[self._groups]]
             if not source.endpoint:
                 return {}
-            answer = await self._fetch_url(source.endpoint, source.access_token)
-            token, found = _parse_unverified(answer.decode("latin-1").strip())
+            response = await self._fetch_url(source.endpoint, source.access_token)
+            token, found = _parse_unverified(response.decode("latin-1").strip())
             if token is None:
                 raise _oidc_error(f"could not expand distributed claims: {source.endpoint} sent no token")
             await self._verify_token(token, found, self._get_issuer_keys(_get_issuer(found)))
@@ -217,10 +217,10 @@ class OidcAuthenticator:
         """Raises OutgoingRequestError."""
         headers = (("Authorization", f"Bearer {token}"),) if token else ()
         target = Target(url=url, trust=self._trust, headers=headers, is_guarded=False)
-        answer = await self._client().request(target, "GET", seconds=_REQUEST_TIMEOUT_SECONDS)
-        if answer.status != 200:
-            raise OutgoingRequestError(f"{url} answered {answer.status}")
-        return answer.body
+        response = await self._client().request(target, "GET", seconds=_REQUEST_TIMEOUT_SECONDS)
+        if response.status != 200:
+            raise OutgoingRequestError(f"{url} answered {response.status}")
+        return response.body
 
 
 def _parse_unverified(text: str) -> tuple[jwt.ParsedJwt | None, Claims]:

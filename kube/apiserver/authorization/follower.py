@@ -24,16 +24,16 @@ class PolicyWatcher:
         self._policy = policy
         self._api = api
         self._clock = clock
-        rows = (table.get(GROUP, "v1", plural) for plural in RESOURCES)
-        self._rows = tuple(row for row in rows if row is not None)
+        resources = (table.get(GROUP, "v1", plural) for plural in RESOURCES)
+        self._resources = tuple(resource for resource in resources if resource is not None)
         self._tasks = TaskOwner("rbac")
         self._watches: dict[str, WatchHandle] = {}
 
     async def start(self) -> None:
         """Returns once the policy has synced with the store. May be retried if it raises ApiError."""
-        for row in self._rows:
-            if row.plural not in self._watches:
-                await self._start_rbac_resource_watch(row)
+        for resource in self._resources:
+            if resource.plural not in self._watches:
+                await self._start_rbac_resource_watch(resource)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -41,13 +41,17 @@ class PolicyWatcher:
             handle.cancel()
         self._watches.clear()
 
-    async def _start_rbac_resource_watch(self, row: Resource) -> None:
+    async def _start_rbac_resource_watch(self, resource: Resource) -> None:
         again = partial(
-            restart_watch, row.plural, partial(self._start_rbac_resource_watch, row), self._tasks, self._clock
+            restart_watch,
+            resource.plural,
+            partial(self._start_rbac_resource_watch, resource),
+            self._tasks,
+            self._clock,
         )
         sink = _RbacPolicyWatchSink(self._policy, again)
-        self._watches[row.plural] = await self._api.watch(Request(verb="watch", resource=row), sink)
-        sink.finish_initial_sync(row.kind)
+        self._watches[resource.plural] = await self._api.watch(Request(verb="watch", resource=resource), sink)
+        sink.finish_initial_sync(resource.kind)
 
 
 class _RbacPolicyWatchSink:

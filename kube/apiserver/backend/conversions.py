@@ -63,14 +63,14 @@ class WebhookConversions:
 
     async def _convert_via_webhook(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
         table = self._registry.table
-        source, row = (table.by_api_version(version, self._kind) for version in (given, wanted))
+        source, resource = (table.by_api_version(version, self._kind) for version in (given, wanted))
         assert source is not None
-        assert row is not None
+        assert resource is not None
         obj = source.objects.decode(data)
         bare = obj.metadata
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
-        converted = await self._registry.find_handlers(row).rest.storage.converted(
+        converted = await self._registry.find_handlers(resource).rest.storage.converted(
             replace(obj, metadata=named)
         )
         meta = replace(converted.metadata, name=bare.name, namespace=bare.namespace)
-        return row.objects.to_json_tree(replace(converted, metadata=meta))
+        return resource.objects.to_json_tree(replace(converted, metadata=meta))

@@ -65,11 +65,11 @@ class _KindVersionConverter:
         """Returns the codec and schema for an API version. Raises MissingVersionError or RemovedVersionError."""
         found = self._objects.get(api_version)
         if found is None:
-            row = self._table.by_api_version(api_version, self._kind)
-            if row is None or row.group != self._group:
+            resource = self._table.by_api_version(api_version, self._kind)
+            if resource is None or resource.group != self._group:
                 found = self._own.for_unserved_version(api_version)
             else:
-                found = row.objects
+                found = resource.objects
             self._objects[api_version] = found
         return found
 

@@ -62,13 +62,13 @@ class ServedResourceContext:
         self._subresource = subresource
         self.is_stored_version = found.resource.gvk == resource.gvk
         if subresource:
-            row = resource.subresource(subresource)
-            if row is None or subresource not in found.subresources:
+            api_resource = resource.subresource(subresource)
+            if api_resource is None or subresource not in found.subresources:
                 raise generic_server_response(404, "")
             self.rest = found.subresources[subresource]
-            self.verbs = frozenset(row.verbs)
-            if row.kind != resource.kind:
-                self.body = row
+            self.verbs = frozenset(api_resource.verbs)
+            if api_resource.kind != resource.kind:
+                self.body = api_resource
                 self.is_stored_version = True
         self.objects = self.body.objects
         self._served = {

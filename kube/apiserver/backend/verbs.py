@@ -188,8 +188,8 @@ class VerbDispatcher:
         target = self._get_target(request.resource, request.subresource)
         if request.verb not in target.verbs or not hasattr(target.rest, "connect"):
             raise method_not_allowed()
-        options, row = request.body, request.resource.subresource(request.subresource)
-        if row is not None and row.is_connect_subresource:
+        options, resource = request.body, request.resource.subresource(request.subresource)
+        if resource is not None and resource.is_connect_subresource:
             options = await self._admission.admit(new_admission_context(ctx, "CONNECT", options, None, []))
             await self._admission.validate(new_admission_context(ctx, "CONNECT", options, None, []))
         try:
@@ -207,9 +207,9 @@ class VerbDispatcher:
         if target is None:
             # Look up the resource again, because an in-process client's copy may be outdated after a CRD
             # change.
-            row = self._registry.table.get(*resource.gvr) or resource
+            api_resource = self._registry.table.get(*resource.gvr) or resource
             target = self._targets[key] = ServedResourceContext(
-                self._registry, row, subresource, self._features
+                self._registry, api_resource, subresource, self._features
             )
         return target
 

@@ -39,7 +39,7 @@ class _StoredCA(Struct, frozen=True):
 
 
 async def load_or_create_stored_ca(
-    store: KV, now: float, chance: SeededRandom, common_name: str = CLUSTER_CA_NAME
+    store: KV, now: float, rng: SeededRandom, common_name: str = CLUSTER_CA_NAME
 ) -> CertificateAuthority:
     """Returns the stored CA, creating it if it is missing. A CA that is close to expiry or not currently
     valid is renewed.
@@ -49,29 +49,29 @@ async def load_or_create_stored_ca(
     key = KEYS[common_name]
     found = await store.range(key)
     if found.kvs:
-        stored = _decode_ca(found.kvs[0], chance)
+        stored = _decode_ca(found.kvs[0], rng)
         if not needs_renewal(stored.certificate, now):
             return stored
         made, revision = stored.renew(), found.kvs[0].mod_revision
     else:
-        made, revision = CertificateAuthority.create(now, chance, common_name), 0
+        made, revision = CertificateAuthority.create(now, rng, common_name), 0
     result = await store.optimistic_put(key, encode_ca(made), revision)
     # If another process stored a CA first, use that one.
-    return made if result.kv is None else _decode_ca(result.kv, chance)
+    return made if result.kv is None else _decode_ca(result.kv, rng)
 
 
-def encode_ca(authority: CertificateAuthority) -> bytes:
-    return msgspec.json.encode(_StoredCA(authority.pair.certificate.decode(), authority.pair.key.decode()))
+def encode_ca(ca: CertificateAuthority) -> bytes:
+    return msgspec.json.encode(_StoredCA(ca.pair.certificate.decode(), ca.pair.key.decode()))
 
 
-async def load_or_create_token_key(store: KV, chance: SeededRandom) -> bytes:
+async def load_or_create_token_key(store: KV, rng: SeededRandom) -> bytes:
     """Returns the stored service account signing key in PEM format, creating it if it is missing. Raises
     StoreError, or CorruptError if it cannot be parsed.
     """
     found = await store.range(TOKEN_KEY)
     if found.kvs:
         return _validate_private_key(found.kvs[0])
-    made = generate_token_signing_key(chance)
+    made = generate_token_signing_key(rng)
     result = await store.optimistic_put(TOKEN_KEY, made, 0)
     return (
         made if result.kv is None else _validate_private_key(result.kv)
@@ -86,9 +86,9 @@ def _validate_private_key(kv: KeyValue) -> bytes:
     return kv.value
 
 
-def _decode_ca(kv: KeyValue, chance: SeededRandom) -> CertificateAuthority:
+def _decode_ca(kv: KeyValue, rng: SeededRandom) -> CertificateAuthority:
     try:
         stored = msgspec.json.decode(kv.value, type=ensure_decoder(_StoredCA))
-        return CertificateAuthority(KeyPair(stored.certificate.encode(), stored.key.encode()), chance)
+        return CertificateAuthority(KeyPair(stored.certificate.encode(), stored.key.encode()), rng)
     except (ValueError, msgspec.DecodeError) as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid certificate authority: {error}") from None

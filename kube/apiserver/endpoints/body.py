@@ -184,12 +184,12 @@ class BodyReader:
 
     def _wrong_kind_error(self, api_version: str, kind: str, expected: Row) -> ApiError:
         """Returns the 400 error for a body whose kind does not match the URL."""
-        row = self._table.by_api_version(api_version, kind)
+        resource = self._table.by_api_version(api_version, kind)
         group, version = split_api_version(api_version)
-        if row is not None and (group, kind) == (expected.group, expected.kind):
+        if resource is not None and (group, kind) == (expected.group, expected.kind):
             return _wrong_version_error(api_version, expected)
         why = conversion_error_message_for_kind(
-            api_version, kind, expected.group, expected.kind, known=row is not None
+            api_version, kind, expected.group, expected.kind, known=resource is not None
         )
         return serializer.undecodable_body_error(kind, version, expected.kind, why)
 

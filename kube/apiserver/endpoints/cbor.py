@@ -48,16 +48,16 @@ async def decode_body(request: HttpRequest) -> None:
         request.replace_body(await offload(_cbor_to_json, data), media_type)
 
 
-async def encode_response(answer: Answer) -> None:
+async def encode_response(response: Answer) -> None:
     """Replaces a JSON body with its CBOR. A watch transcodes its own events."""
-    if isinstance(answer, HttpStream) and answer.content_type == JSON:
-        answer.content_type = f"{CBOR}-seq"
-    elif isinstance(answer, HttpResponse) and answer.content_type == JSON:
-        pieces = [answer.body] if isinstance(answer.body, bytes) else []
-        for piece in answer.body if isinstance(answer.body, Iterator) else ():
+    if isinstance(response, HttpStream) and response.content_type == JSON:
+        response.content_type = f"{CBOR}-seq"
+    elif isinstance(response, HttpResponse) and response.content_type == JSON:
+        pieces = [response.body] if isinstance(response.body, bytes) else []
+        for piece in response.body if isinstance(response.body, Iterator) else ():
             pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
             await checkpoint()
-        answer.body, answer.content_type = await offload(json_to_cbor, b"".join(pieces)), CBOR
+        response.body, response.content_type = await offload(json_to_cbor, b"".join(pieces)), CBOR
 
 
 def json_to_cbor(document: bytes) -> bytes:

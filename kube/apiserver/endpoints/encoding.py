@@ -147,9 +147,9 @@ def _iter_yaml_chunks(tree: dict[str, Any]) -> Iterator[bytes]:
             continue
         members = sorted(value) if isinstance(value, dict) else value
         for start in range(0, len(members), _YAML_BATCH_MEMBERS):
-            portion = members[start : start + _YAML_BATCH_MEMBERS]
+            batch = members[start : start + _YAML_BATCH_MEMBERS]
             text = _dump_yaml(
-                {key: {name: value[name] for name in portion} if isinstance(value, dict) else portion}
+                {key: {name: value[name] for name in batch} if isinstance(value, dict) else batch}
             )
             yield text[text.index(b"\n") + 1 :] if start else text
 

@@ -206,36 +206,36 @@ class FilterChain:
             request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
         )
         with because(self._causes.new_root(f"{request.method} {request.path}")):
-            answer = await self._chain(exchange)
-        answer.headers += exchange.headers
+            response = await self._chain(exchange)
+        response.headers += exchange.headers
         if exchange.warnings:
-            answer.headers += warning_headers(exchange.warnings)
-        return answer
+            response.headers += warning_headers(exchange.warnings)
+        return response
 
     async def _record_metrics(self, inner: Inner, exchange: RequestState) -> Answer:
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
         in_flight = self._metrics.increment_in_flight_gauge(info)
         try:
-            answer = await inner(exchange)
+            response = await inner(exchange)
         finally:
             in_flight.dec()
             self._access.record_authz_decision(observation.decisions)
         seconds = self._clock.monotonic() - started
         if request.served:
-            self._metrics.record_response(info, request, answer, seconds, observation.waited)
+            self._metrics.record_response(info, request, response, seconds, observation.waited)
         if self._log.is_enabled_for(logging.DEBUG):
             self._log.debug(
                 "HTTP",
                 verb=info.verb,
                 URI=request.target,
-                resp=answer.status,
+                resp=response.status,
                 latency=round(seconds, 6),
                 userAgent=request.header("User-Agent"),
                 srcIP=request.remote,
                 auditID=exchange.audit_id,
             )
-        return answer
+        return response
 
     async def _handle_errors(self, inner: Inner, exchange: RequestState) -> Answer:
         """Converts every exception to a response, usually a Status."""
@@ -244,9 +244,9 @@ class FilterChain:
             return await inner(exchange)
         except AuthorizationDeniedError as error:
             request.served = False
-            answer = await _error_response(request, error)
-            answer.headers.append(("X-Content-Type-Options", "nosniff"))
-            return answer
+            response = await _error_response(request, error)
+            response.headers.append(("X-Content-Type-Options", "nosniff"))
+            return response
         except AuthorizerError as error:
             why = f"Internal Server Error: {gofmt.quote(request.target)}: {error.message}"
             return text_response(500, f"{why.translate(_HTML_ESCAPES)}\n")
@@ -319,12 +319,12 @@ class FilterChain:
         started = arrived if waiter is None else self._clock.monotonic()
         exchange.observation.waited += started - arrived
         try:
-            answer = await inner(exchange)
+            response = await inner(exchange)
         finally:
             self._flows.release_seat(flow, waiter, self._clock.monotonic() - started)
-        if isinstance(answer, HttpResponse) and isinstance(answer.body, Iterator):
-            answer.body = self._flows.meter_response_chunks(flow, answer.body)
-        return answer
+        if isinstance(response, HttpResponse) and isinstance(response.body, Iterator):
+            response.body = self._flows.meter_response_chunks(flow, response.body)
+        return response
 
     async def _limit_in_flight(
         self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: RequestState
@@ -354,10 +354,10 @@ class FilterChain:
     async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
         if self._serves_objects(exchange):
             cbor.negotiate(exchange.request)
-        answer = await inner(exchange)
+        response = await inner(exchange)
         if exchange.request.transcode is not None:
-            await cbor.encode_response(answer)
-        return answer
+            await cbor.encode_response(response)
+        return response
 
     async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
         if self._serves_objects(exchange):
@@ -398,32 +398,32 @@ class FilterChain:
 
 async def _prevent_compression(inner: Inner, exchange: RequestState) -> Answer:
     """Keeps the connection from compressing an API response. OpenAPI and metrics do not depend on the gate."""
-    answer = await inner(exchange)
+    response = await inner(exchange)
     if not exchange.request.path.startswith(("/openapi/", "/metrics")):
         exchange.request.headers.popall("Accept-Encoding", None)
-    return answer
+    return response
 
 
 async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
     """Writes the response to the audit log, even if authentication failed."""
     request = exchange.request
     try:
-        answer = await inner(exchange)
+        response = await inner(exchange)
     except asyncio.CancelledError:
         if request.audit is not None:
             auditor.log_interrupted(request.audit)
         raise
     if request.audit is not None:
-        if isinstance(answer, HttpResponse) and not isinstance(answer.body, AsyncGenerator):
-            auditor.log_response(request.audit, answer.status, answer.document)
+        if isinstance(response, HttpResponse) and not isinstance(response.body, AsyncGenerator):
+            auditor.log_response(request.audit, response.status, response.document)
         else:
-            auditor.log_response_started(request.audit, answer.status)
+            auditor.log_response_started(request.audit, response.status)
             request.ended.append(partial(auditor.log_response_complete, request.audit))
-    elif not request.is_authenticated and isinstance(answer, HttpResponse):
+    elif not request.is_authenticated and isinstance(response, HttpResponse):
         auditor.log_unauthenticated(
-            request, build_request_attributes(exchange.user, exchange.info), exchange.audit_id, answer
+            request, build_request_attributes(exchange.user, exchange.info), exchange.audit_id, response
         )
-    return answer
+    return response
 
 
 async def _begin_audit_record(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
@@ -484,7 +484,7 @@ async def _error_response(request: HttpRequest, error: ApiError) -> HttpResponse
     )
     status = error.to_status()
     body = await offload(encode_status, status, form)
-    answer = HttpResponse(error.code, body, form.content_type, document=status)
+    response = HttpResponse(error.code, body, form.content_type, document=status)
     if error.retry_after_seconds:
-        answer.headers.append(("Retry-After", str(error.retry_after_seconds)))
-    return answer
+        response.headers.append(("Retry-After", str(error.retry_after_seconds)))
+    return response

@@ -118,7 +118,7 @@ class RequestMetrics:
         ).set(1)
 
     def record_response(
-        self, info: RequestInfo, request: HttpRequest, answer: Answer, seconds: float, waited: float = 0.0
+        self, info: RequestInfo, request: HttpRequest, response: Answer, seconds: float, waited: float = 0.0
     ) -> None:
         """Records a response. ``waited`` is the part of ``seconds`` spent in webhooks or priority and
         fairness queues.
@@ -133,7 +133,7 @@ class RequestMetrics:
             info.name != "",
             _dry_run_label(request) if request.query else "",
             info.verb == "patch" and request.header("Content-Type") == _APPLY_CONTENT_TYPE,
-            answer.status,
+            response.status,
         )
         found = self._children.get(key)
         if found is None:
@@ -147,8 +147,12 @@ class RequestMetrics:
         if found.open is not None:
             found.open.inc()
             request.ended.append(found.open.dec)
-        elif found.sizes is not None and isinstance(answer, HttpResponse) and isinstance(answer.body, bytes):
-            found.sizes.recent.append(len(answer.body))
+        elif (
+            found.sizes is not None
+            and isinstance(response, HttpResponse)
+            and isinstance(response.body, bytes)
+        ):
+            found.sizes.recent.append(len(response.body))
 
     def _create_series(self, info: RequestInfo, key: tuple[str | bool | int, ...]) -> _RequestMetricSeries:
         *_, dry_run, is_apply, status = key

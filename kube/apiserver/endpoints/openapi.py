@@ -85,10 +85,10 @@ class OpenAPIHandler:
         if asked and asked != document.etag:
             where = f"{request.path}?hash={document.etag}"
             return HttpResponse(301, content_type="", headers=(("Location", where),))
-        answer = _response_with_etag(request, document, JSON)
+        response = _response_with_etag(request, document, JSON)
         if asked:
-            answer.headers.append(("Cache-Control", "public, immutable"))
-        return answer
+            response.headers.append(("Cache-Control", "public, immutable"))
+        return response
 
 
 def _negotiate_media_type(accept: str, offered: tuple[str, ...]) -> str:

@@ -78,12 +78,12 @@ class NonResourcePathHandler:
             return health  # health checks accept any HTTP method
         if self._zpages is not None and request.path in self._zpages.paths:
             return self._zpages.serve(request, self._list_paths())  # z-pages accept any HTTP method
-        answer = self._route_request(request)
-        if answer is None:
+        response = self._route_request(request)
+        if response is None:
             return not_found_response()
         if request.method not in ("GET", "HEAD"):
             raise method_not_allowed()
-        return answer if isinstance(answer, HttpResponse) else await answer()
+        return response if isinstance(response, HttpResponse) else await response()
 
     def _route_request(self, request: HttpRequest) -> HttpResponse | Later | None:
         path = request.path
@@ -96,9 +96,9 @@ class NonResourcePathHandler:
         if path in ("", "/"):
             return _indented_json_response(msgspec.json.encode({"paths": self._list_paths()}))
         for documents in self._documents:
-            answer = documents.serve(request)
-            if answer is not None:
-                return answer
+            response = documents.serve(request)
+            if response is not None:
+                return response
         return None
 
     async def _serve_metrics(self) -> HttpResponse:

@@ -116,13 +116,13 @@ class ResourceRequestHandler:
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await sort_for_table(route.resource.printer, result)
         now = self._clock.now()
-        answer = await offload(partial(encode_result, result, route.resource, form, include, now))
+        response = await offload(partial(encode_result, result, route.resource, form, include, now))
         document = None
         if request.audit is not None:
             document = await encode_for_audit(
                 request.audit, result, route.resource, form, include=include, now=now
             )
-        return HttpResponse(success_status_code(result), answer, form.content_type, document=document)
+        return HttpResponse(success_status_code(result), response, form.content_type, document=document)
 
     async def _read_object(
         self,
@@ -134,9 +134,11 @@ class ResourceRequestHandler:
         options: RequestOptions,
         warnings: list[str],
     ) -> Any:
-        row = route.subresource or route.resource
+        resource = route.subresource or route.resource
         data, content_type = await request.body(), request.header("Content-Type")
-        read = partial(self._bodies.read_object, data, content_type, row, options.field_validation, warnings)
+        read = partial(
+            self._bodies.read_object, data, content_type, resource, options.field_validation, warnings
+        )
         try:
             body = await read()
         except ApiError as error:
@@ -144,7 +146,7 @@ class ResourceRequestHandler:
                 raise
             body = await read(stored=await self._get_stored_json(info, route, user))
         if request.audit is not None:
-            request.audit.set_request_object(row.objects, body)
+            request.audit.set_request_object(resource.objects, body)
         return body
 
     async def _read_patch(self, request: HttpRequest, route: ResourceRoute) -> Any:

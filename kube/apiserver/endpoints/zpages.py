@@ -62,11 +62,11 @@ class ZPages:
         form, version = wanted
         form = apply_pretty_option(form, request.query, request.header("User-Agent"))
         page = {"kind": kind, "apiVersion": f"{_GROUP}/{version}", "metadata": {"name": _COMPONENT}, **fields}
-        answer = HttpResponse(200, encode_document(msgspec.json.encode(page), form), form.content_type)
+        response = HttpResponse(200, encode_document(msgspec.json.encode(page), form), form.content_type)
         if version == _DEPRECATED_VERSION:
             warning = f"This version of the {name} endpoint is deprecated. Please use a newer version."
-            answer.headers.append(("Warning", f'299 - "{warning}"'))
-        return answer
+            response.headers.append(("Warning", f'299 - "{warning}"'))
+        return response
 
     def _build_flagz_content(self) -> tuple[dict[str, Any], list[str]]:
         """Returns the `/flagz` content as object fields and as text lines."""

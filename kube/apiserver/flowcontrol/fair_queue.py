@@ -85,10 +85,10 @@ class FairQueue:
 
 def shuffle_shard(flow: str, queues: int, hand: int) -> list[int]:
     """Returns the queue numbers assigned to a flow by shuffle sharding on its hash."""
-    chance = int.from_bytes(sha256(flow.encode()).digest()[:8], "little")
+    rng = int.from_bytes(sha256(flow.encode()).digest()[:8], "little")
     deck = list(range(queues))
     found = []
     for _ in range(min(hand, queues)):
-        chance, card = divmod(chance, len(deck))
+        rng, card = divmod(rng, len(deck))
         found.append(deck.pop(card))
     return found

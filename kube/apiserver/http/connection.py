@@ -326,15 +326,15 @@ class Connection(asyncio.Protocol):
                 self._handled = request
                 if len(request.target) > MAX_REQUEST_TARGET_BYTES:
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
-                    answer: Answer = text_response(status, _status_text(status))
+                    response: Answer = text_response(status, _status_text(status))
                 else:
                     await request.decode_long_target()
-                    answer = await self.shared.handler(request)
+                    response = await self.shared.handler(request)
                 if self._is_http_1_0 or not request.complete:
                     self._parser = None
                     self._is_sending = not request.complete
                 try:
-                    await self._send_response(request, answer)
+                    await self._send_response(request, response)
                 finally:
                     for ended in request.ended:
                         ended()
@@ -357,24 +357,24 @@ class Connection(asyncio.Protocol):
 
     # -- responses
 
-    async def _send_response(self, request: HttpRequest, answer: Answer) -> None:
+    async def _send_response(self, request: HttpRequest, response: Answer) -> None:
         old = self._is_http_1_0
-        if isinstance(answer, HttpUpgrade):
-            await answer.run(self, request, answer)
+        if isinstance(response, HttpUpgrade):
+            await response.run(self, request, response)
             return
-        if isinstance(answer, HttpStream):
+        if isinstance(response, HttpStream):
             if not old and not self.shared.stopping and self._transport is not None:
-                await self._send_streaming_response(request, answer)
+                await self._send_streaming_response(request, response)
                 return
-            answer.stream.on_connection_lost()
-            answer = (
+            response.stream.on_connection_lost()
+            response = (
                 text_response(505, "streams need HTTP/1.1\n")
                 if old
                 else text_response(503, "the server is shutting down\n")
             )
-        body = answer.body
+        body = response.body
         if not isinstance(body, bytes) and isinstance(body, AsyncGenerator):
-            await self._send_async_body(request, answer, body)
+            await self._send_async_body(request, response, body)
             return
         pieces: Iterator[Piece] | None = None
         if not isinstance(body, bytes):
@@ -387,9 +387,9 @@ class Connection(asyncio.Protocol):
             if pieces is None and gzipped:
                 pieces = split_into_chunks(body)
             if pieces is not None:
-                await self._send_chunked_body(answer, pieces, gzipped=gzipped)
+                await self._send_chunked_body(response, pieces, gzipped=gzipped)
                 return
-        head = self._encode_response_head(answer, len(body))
+        head = self._encode_response_head(response, len(body))
         if request.method == "HEAD" or len(body) <= GZIP_THRESHOLD_BYTES:
             self.write(head + (body if request.method != "HEAD" else b""))
             if self.congested:
@@ -401,24 +401,24 @@ class Connection(asyncio.Protocol):
             await asyncio.sleep(0)
             await self._drained.wait()
 
-    def _encode_response_head(self, answer: HttpResponse | HttpStream, length: int | None) -> bytes:
+    def _encode_response_head(self, response: HttpResponse | HttpStream, length: int | None) -> bytes:
         return encode_response_head(
-            answer.status,
-            answer.content_type,
-            answer.headers,
+            response.status,
+            response.content_type,
+            response.headers,
             length=length,
             close=self._parser is None and not self._requests,
             now=self.shared.clock.now(),
         )
 
     async def _send_chunked_body(
-        self, answer: HttpResponse, pieces: Iterator[Piece], *, gzipped: bool
+        self, response: HttpResponse, pieces: Iterator[Piece], *, gzipped: bool
     ) -> None:
         """Sends a long body with chunked encoding, letting other tasks run between chunks."""
         packer = new_gzip_compressor() if gzipped else None
         if gzipped:
-            answer.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
-        self.write(self._encode_response_head(answer, None))
+            response.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
+        self.write(self._encode_response_head(response, None))
         for piece in pieces:
             data = await _resolve_chunk(piece)
             if packer is not None:
@@ -434,7 +434,7 @@ class Connection(asyncio.Protocol):
         self.write(LAST_CHUNK)
 
     async def _send_async_body(
-        self, request: HttpRequest, answer: HttpResponse, pieces: AsyncGenerator[bytes, None]
+        self, request: HttpRequest, response: HttpResponse, pieces: AsyncGenerator[bytes, None]
     ) -> None:
         """Streams chunks as they are produced. If the source fails the connection is aborted, and if the
         client disconnects the source is closed.
@@ -443,7 +443,7 @@ class Connection(asyncio.Protocol):
             if self._transport is None:
                 return
             if not self._is_http_1_0:
-                self.write(self._encode_response_head(answer, None))
+                self.write(self._encode_response_head(response, None))
                 if request.method != "HEAD":
                     with self.cancel_on_disconnect():
                         await self._send_chunks(pieces)
@@ -471,16 +471,16 @@ class Connection(asyncio.Protocol):
         finally:
             self._finish_stream()
 
-    async def _send_streaming_response(self, request: HttpRequest, answer: HttpStream) -> None:
+    async def _send_streaming_response(self, request: HttpRequest, response: HttpStream) -> None:
         """Keeps the response open until its source or the server closes the stream."""
-        if answer.websocket:
+        if response.websocket:
             from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
-            await stream_over_websocket(self, request, answer)
+            await stream_over_websocket(self, request, response)
             return
-        self.write(self._encode_response_head(answer, None))
+        self.write(self._encode_response_head(response, None))
         over = asyncio.Event()
-        self.open_stream(answer.stream, self, over.set)
+        self.open_stream(response.stream, self, over.set)
         try:
             await over.wait()
         finally:

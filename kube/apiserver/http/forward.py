@@ -187,10 +187,10 @@ async def _tunnel(
     received: _ResponseParser,
     connection: UpgradableConnection,
     _request: HttpRequest,
-    answer: HttpUpgrade,
+    response: HttpUpgrade,
 ) -> None:
     """Copy in both directions until one side disconnects."""
-    fields = "".join(f"{name}: {value}\r\n" for name, value in (*received.headers, *answer.headers))
+    fields = "".join(f"{name}: {value}\r\n" for name, value in (*received.headers, *response.headers))
     head = f"HTTP/1.1 101 Switching Protocols\r\n{fields}\r\n".encode("utf-8", "surrogateescape")
 
     async def relay_both_directions(client: "SpdyTransport") -> None:

@@ -19,7 +19,7 @@ _NO_CHECK_TIME: Final = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python's ssl module does not expose."""
 
 
-def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLContext:
+def create_server_context(pair: "KeyPair | None", client_ca: bytes) -> ssl.SSLContext:
     """Creates a TLS context that serves the certificate `pair` and verifies client certificates against the
     given PEM CA bundle.
 
@@ -31,9 +31,9 @@ def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ss
     context.options |= ssl.OP_NO_RENEGOTIATION
     context.set_alpn_protocols(["http/1.1"])
     context.num_tickets = 0
-    if client_authority:
+    if client_ca:
         context.verify_mode = ssl.CERT_OPTIONAL
-        context.load_verify_locations(cadata=pem.normalize_certificates(client_authority).decode())
+        context.load_verify_locations(cadata=pem.normalize_certificates(client_ca).decode())
     if pair is not None:
         pem.load_cert_chain_from_pem(context, pair.certificate, pair.key)
     return context

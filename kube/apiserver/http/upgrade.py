@@ -64,7 +64,7 @@ def background_receive_loop(
 async def upgrade_and_serve(
     connection: UpgradableConnection,
     request: HttpRequest,
-    answer: HttpUpgrade,
+    response: HttpUpgrade,
     protocol: str,
     *,
     over_spdy: Callable[[SpdyTransport], Awaitable[None]],
@@ -78,9 +78,9 @@ async def upgrade_and_serve(
             with connection.cancel_on_disconnect():
                 await over_websocket(socket)
 
-        await accept_websocket(connection, request, answer.headers, serve, protocol=protocol)
+        await accept_websocket(connection, request, response.headers, serve, protocol=protocol)
         return
-    headers = [("X-Stream-Protocol-Version", protocol), *answer.headers]
+    headers = [("X-Stream-Protocol-Version", protocol), *response.headers]
     fields = "".join(f"{name}: {value}\r\n" for name, value in headers)
     head = f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n{fields}\r\n"
     await upgrade_to_raw_stream(connection, head.encode(), over_spdy)

@@ -67,7 +67,7 @@ def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
 
 
 async def stream_over_websocket(
-    connection: UpgradableConnection, request: HttpRequest, answer: HttpStream
+    connection: UpgradableConnection, request: HttpRequest, response: HttpStream
 ) -> None:
     """Sends each frame of the stream as a WebSocket text message. Like upstream, it ignores messages from the
     client.
@@ -78,8 +78,8 @@ async def stream_over_websocket(
     messages = _WebSocketWriter(connection)
 
     async def serve(socket: web.WebSocketResponse) -> None:
-        sender = connection.tasks.start(messages.send_queued_frames(socket, answer), name="websocket")
-        connection.open_stream(answer.stream, messages, messages.finish)
+        sender = connection.tasks.start(messages.send_queued_frames(socket, response), name="websocket")
+        connection.open_stream(response.stream, messages, messages.finish)
         try:
             async for _ in socket:
                 pass
@@ -90,11 +90,11 @@ async def stream_over_websocket(
     await accept_websocket(
         connection,
         request,
-        answer.headers,
+        response.headers,
         serve,
         protocol=offered if _SUBPROTOCOL_PATTERN.fullmatch(offered) else "",
         heartbeat=_HEARTBEAT_SECONDS,
-        refused=answer.stream.on_connection_lost,
+        refused=response.stream.on_connection_lost,
     )
 
 
@@ -117,11 +117,11 @@ class _WebSocketWriter:
     def finish(self) -> None:
         self._queue.put_nowait(None)
 
-    async def send_queued_frames(self, socket: web.WebSocketResponse, answer: HttpStream) -> None:
+    async def send_queued_frames(self, socket: web.WebSocketResponse, response: HttpStream) -> None:
         with suppress(ConnectionError):
             while (frame := await self._queue.get()) is not None:
                 await socket.send_str(frame.decode())
                 self._bytes -= len(frame)
                 if self._bytes <= _CONGESTION_THRESHOLD_BYTES < self._bytes + len(frame):
-                    answer.stream.on_resumed()
+                    response.stream.on_resumed()
             await socket.close()

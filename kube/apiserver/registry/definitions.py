@@ -38,13 +38,13 @@ def _whole_floats_to_ints(value: Any) -> Any:
     )
 
 
-def with_stored_versions(definition: CustomResourceDefinition) -> CustomResourceDefinition:
+def with_stored_versions(crd: CustomResourceDefinition) -> CustomResourceDefinition:
     """Returns the CRD with its storage version appended to ``status.storedVersions``."""
-    known = definition.status.stored_versions
-    storage = next((version.name for version in definition.spec.versions if version.storage), None)
+    known = crd.status.stored_versions
+    storage = next((version.name for version in crd.spec.versions if version.storage), None)
     if storage is None or storage in known:
-        return definition
-    return replace(definition, status=replace(definition.status, stored_versions=(*known, storage)))
+        return crd
+    return replace(crd, status=replace(crd.status, stored_versions=(*known, storage)))
 
 
 class CrdStrategy(Strategy):

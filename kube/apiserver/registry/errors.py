@@ -46,9 +46,11 @@ def kind_mismatch_error(obj: Any, kind: str, api_version: str) -> ApiError:
     return errors.invalid(GroupKind(group, obj.kind), obj.metadata.name, faults)
 
 
-def storage_error_to_api_error(error: storage_errors.StorageError, row: Resource, name: str) -> ApiError:
+def storage_error_to_api_error(
+    error: storage_errors.StorageError, api_resource: Resource, name: str
+) -> ApiError:
     """Converts a storage error to an ApiError that names the requested resource."""
-    resource = row.group_resource
+    resource = api_resource.group_resource
     if isinstance(error, storage_errors.KeyNotFoundError):
         return errors.not_found(resource, name)
     if isinstance(error, storage_errors.KeyExistsError):

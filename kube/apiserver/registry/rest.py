@@ -120,8 +120,8 @@ class Registry:
         self._handlers[resources.resource.gvr] = resources
         self._changes += 1
 
-    def uninstall_resource(self, row: Resource) -> None:
-        del self._handlers[row.gvr]
+    def uninstall_resource(self, resource: Resource) -> None:
+        del self._handlers[resource.gvr]
         self._changes += 1
 
     def find_handlers(self, resource: Resource) -> ResourceHandlers:

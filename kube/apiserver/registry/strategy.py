@@ -96,8 +96,8 @@ class Strategy:
 
     # -- create
 
-    def generate_name(self, prefix: str, chance: SeededRandom) -> str:
-        return generate_name(prefix, chance)
+    def generate_name(self, prefix: str, rng: SeededRandom) -> str:
+        return generate_name(prefix, rng)
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         """Normalizes a new object before validation: clears its status and sets its generation to 1."""

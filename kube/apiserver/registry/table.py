@@ -124,13 +124,15 @@ STORES: Final[Mapping[Name, type[Store]]] = {
 }
 
 
-def _create_storage(row: Resource, make_storage: MakeStorage) -> Storage:
-    return make_storage(row, {label: make_field_getter(row, label) for label in row.indexed_fields})
+def _create_storage(resource: Resource, make_storage: MakeStorage) -> Storage:
+    return make_storage(
+        resource, {label: make_field_getter(resource, label) for label in resource.indexed_fields}
+    )
 
 
 def install_resource(
     registry: Registry,
-    row: Resource,
+    resource: Resource,
     make_storage: MakeStorage,
     strategy: Strategy,
     unattended: Sequence[ControllerDependency] = (),
@@ -142,10 +144,10 @@ def install_resource(
     """Installs a stored resource and its subresources. ``store_of`` looks up other stores that some
     subresources need.
     """
-    name = (row.group, row.plural)
-    store = STORES.get(name, Store)(strategy, _create_storage(row, make_storage), unattended)
+    name = (resource.group, resource.plural)
+    store = STORES.get(name, Store)(strategy, _create_storage(resource, make_storage), unattended)
     subresources = {} if store_of is None else _build_action_subresources(store, store_of, issuer, authorizer)
-    for subresource in row.subresources:
+    for subresource in resource.subresources:
         part = subresource.name
         make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
         if make is not None:
@@ -154,7 +156,7 @@ def install_resource(
             subresources[part] = ScaleRest(store)
         elif part == "binding":
             subresources[part] = BindingRest(store)
-    registry.install(ResourceHandlers(resource=row, rest=store, subresources=subresources))
+    registry.install(ResourceHandlers(resource=resource, rest=store, subresources=subresources))
     return store
 
 
@@ -205,50 +207,53 @@ def install_all_resources(
     - ``prepare_ips``: awaited before a cluster IP is allocated.
     - ``issuer``: signs service account tokens.
     """
-    rows = {(row.group, row.plural): row for row in registry.table.list_storage_version_resources()}
+    resources = {
+        (resource.group, resource.plural): resource
+        for resource in registry.table.list_storage_version_resources()
+    }
 
     @cache
     def get_store(group: str, plural: str) -> Store:
         """Returns a resource's store, first creating any stores that its strategy depends on."""
-        row, needed = rows[group, plural], REQUIRED_CONTROLLERS.get((group, plural), ())
+        resource, needed = resources[group, plural], REQUIRED_CONTROLLERS.get((group, plural), ())
         unattended = [
             each for each in needed if controllers is not None and each.controller not in controllers
         ]
         return install_resource(
             registry,
-            row,
+            resource,
             make_storage,
-            build_resource_strategy(row),
+            build_resource_strategy(resource),
             unattended,
             store_of=get_store,
             issuer=issuer,
             authorizer=authorizer,
         )
 
-    def build_resource_strategy(row: Resource) -> Strategy:
-        match row.group, row.plural:
+    def build_resource_strategy(resource: Resource) -> Strategy:
+        match resource.group, resource.plural:
             case "", "pods":
-                return PodStrategy(row, has_gangs=POD_GROUPS in registry.table)
-            case "", "events" if tuning.event_ttl != row.ttl:
-                return STRATEGIES.get(("", "events"), Strategy)(replace(row, ttl=tuning.event_ttl))
+                return PodStrategy(resource, has_gangs=POD_GROUPS in registry.table)
+            case "", "events" if tuning.event_ttl != resource.ttl:
+                return STRATEGIES.get(("", "events"), Strategy)(replace(resource, ttl=tuning.event_ttl))
             case "", "services":
                 addresses, cidrs = (
                     get_store("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
                 )
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
                 ranges = ServiceIPAndPortRanges(service_range, *tuning.service_node_port_range)
-                allocator = ServiceAllocator(ranges, ips, _create_storage(row, make_storage))
-                return ServiceStrategy(row, allocator, get_store("", "endpoints"))
+                allocator = ServiceAllocator(ranges, ips, _create_storage(resource, make_storage))
+                return ServiceStrategy(resource, allocator, get_store("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
-                return ResourceClaimStrategy(row, get_store("", "namespaces"), authorizer)
+                return ResourceClaimStrategy(resource, get_store("", "namespaces"), authorizer)
             case "rbac.authorization.k8s.io", "roles" | "clusterroles" if guard is not None:
-                return EscalationCheckStrategy(row, guard, {})
+                return EscalationCheckStrategy(resource, guard, {})
             case "rbac.authorization.k8s.io", _ if guard is not None:
                 roles = {"Role": get_store(RBAC, "roles"), "ClusterRole": get_store(RBAC, "clusterroles")}
-                return EscalationCheckStrategy(row, guard, roles)
-        return STRATEGIES.get((row.group, row.plural), Strategy)(row)
+                return EscalationCheckStrategy(resource, guard, roles)
+        return STRATEGIES.get((resource.group, resource.plural), Strategy)(resource)
 
-    stores = {name: get_store(*name) for name in rows}
+    stores = {name: get_store(*name) for name in resources}
     _install_virtual_resources(
         registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatusHandler(components)}
     )
@@ -260,9 +265,9 @@ def _install_virtual_resources(
 ) -> None:
     """Installs the virtual resources, which have no stored objects."""
     computed = {**given, ("", "bindings"): BindingRest(stores["", "pods"])}
-    for row in registry.table:
-        if not row.stored:
-            found = computed.get((row.group, row.plural))
+    for resource in registry.table:
+        if not resource.stored:
+            found = computed.get((resource.group, resource.plural))
             if found is None:
-                raise LookupError(f"{row.group_resource} {row.version} is not served")
-            registry.install(ResourceHandlers(resource=row, rest=found))
+                raise LookupError(f"{resource.group_resource} {resource.version} is not served")
+            registry.install(ResourceHandlers(resource=resource, rest=found))

@@ -35,7 +35,7 @@ class EventStrategy(Strategy):
 
 
 class IPAddressStrategy(Strategy):
-    def generate_name(self, prefix: str, chance: SeededRandom) -> str:
+    def generate_name(self, prefix: str, rng: SeededRandom) -> str:
         """Adds no random suffix, because the name must be an IP address."""
         return prefix
 

@@ -165,13 +165,13 @@ async def filter_testbench_requests(
     time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
     try:
         with request.cancel_on_disconnect(), time_limit:
-            answer = await route(query, body)
+            response = await route(query, body)
     except ValueError as error:
         raise errors.bad_request(str(error)) from None
-    if isinstance(answer, bytes):
-        return HttpResponse(200, answer, content_type="application/octet-stream")
+    if isinstance(response, bytes):
+        return HttpResponse(200, response, content_type="application/octet-stream")
     return (
-        text_response(200, answer)
-        if isinstance(answer, str)
-        else HttpResponse(200, msgspec.json.encode(answer))
+        text_response(200, response)
+        if isinstance(response, str)
+        else HttpResponse(200, msgspec.json.encode(response))
     )

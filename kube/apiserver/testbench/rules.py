@@ -162,17 +162,17 @@ def _resolve_resource_name(rule: RuleSpec, table: ResourceTable) -> str:
     name, _, part = rule.resource.partition("/")
     if part and not table.resolve(name) and table.resolve(part):
         raise ValueError(f'the group comes after the resource: did you mean "{part}.{name}"?')
-    row = _find_resource(table, name)
-    served = row.subresource(part) if part else row
+    resource = _find_resource(table, name)
+    served = resource.subresource(part) if part else resource
     if served is None:
-        parts = [each.name for each in row.subresources]
+        parts = [each.name for each in resource.subresources]
         remedy = suggest_name(part, parts, "subresources") if parts else "it has none"
-        raise ValueError(f"{row.plural} has no subresource {part!r}: {remedy}")
+        raise ValueError(f"{resource.plural} has no subresource {part!r}: {remedy}")
     if rule.verb not in ("", "write", *served.verbs):
         raise ValueError(f"{rule.resource} has no verb {rule.verb}: its verbs are {', '.join(served.verbs)}")
-    if rule.namespace and not row.namespaced:
-        raise ValueError(f"{row.plural} have no namespace: leave it out")
-    return f"{row.group_resource}/{part}".rstrip("/")
+    if rule.namespace and not resource.namespaced:
+        raise ValueError(f"{resource.plural} have no namespace: leave it out")
+    return f"{resource.group_resource}/{part}".rstrip("/")
 
 
 def _find_resource(table: ResourceTable, kind: str | type[Any]) -> Resource:

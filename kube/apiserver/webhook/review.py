@@ -63,18 +63,18 @@ class ReviewWebhookClient:
         headers = (("Content-Type", "application/json"), ("Accept", "application/json"))
         attempt = 0
         while True:
-            answer = await self._client().request(
+            response = await self._client().request(
                 self._target, "POST", headers=headers, body=body, seconds=seconds
             )
             attempt += 1
-            if answer.status not in _RETRYABLE_STATUSES or attempt == _ATTEMPTS:
+            if response.status not in _RETRYABLE_STATUSES or attempt == _ATTEMPTS:
                 break
             await self._clock.sleep(_BACKOFF.delay(attempt - 1))
-        if not 200 <= answer.status < 300:
+        if not 200 <= response.status < 300:
             raise OutgoingRequestError(
-                f'Post "{self._target.display_url}": the server answered {answer.status}'
+                f'Post "{self._target.display_url}": the server answered {response.status}'
             )
         try:
-            return _RESPONSE_DECODER.decode(answer.body).status
+            return _RESPONSE_DECODER.decode(response.body).status
         except msgspec.DecodeError as error:
             raise OutgoingRequestError(f'Post "{self._target.display_url}": {error}') from None

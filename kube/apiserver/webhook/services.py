@@ -58,13 +58,13 @@ class ServiceResolver:
         self,
         services: ObjectLookup,
         slices: ObjectLookup,
-        chance: SeededRandom,
+        rng: SeededRandom,
         pods: PodPortResolver | None = None,
     ) -> None:
         self._pods = pods or SimulatedPodPortResolver()
         self._services = services
         self._slices = slices
-        self._rng = chance
+        self._rng = rng
 
     async def resolve(self, namespace: str, name: str, port: int) -> WebhookServiceAddress:
         """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or

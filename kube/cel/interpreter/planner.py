@@ -124,16 +124,16 @@ class EvaluationPlanner:
         steps = [self.plan_node(element) for element in node.elements]
         runs = [step.run for step in steps]
         if node.optional:
-            rows = [(run, index in node.optional) for index, run in enumerate(runs)]
-            return _build_literal_step(lambda frame: _evaluate_list_literal(frame, rows), steps, 10)
+            entries = [(run, index in node.optional) for index, run in enumerate(runs)]
+            return _build_literal_step(lambda frame: _evaluate_list_literal(frame, entries), steps, 10)
         return _build_literal_step(lambda frame: [run(frame) for run in runs], steps, 10)
 
     def plan_map_literal(self, node: syntax.MapLiteral) -> CompiledEvalStep:
         steps = [self.plan_node(part) for entry in node.entries for part in (entry.key, entry.value)]
         runs = [step.run for step in steps]
         optional = [entry.optional for entry in node.entries]
-        rows = list(zip(runs[::2], runs[1::2], optional, strict=True))
-        return _build_literal_step(lambda frame: _evaluate_map_literal(frame, rows), steps, 30)
+        entries = list(zip(runs[::2], runs[1::2], optional, strict=True))
+        return _build_literal_step(lambda frame: _evaluate_map_literal(frame, entries), steps, 30)
 
     def plan_object_literal(self, node: syntax.ObjectLiteral) -> CompiledEvalStep:
         steps = [self.plan_node(entry.value) for entry in node.entries]
@@ -142,12 +142,12 @@ class EvaluationPlanner:
             for entry in node.entries
             if isinstance(entry.key, syntax.Literal)
         ]
-        rows = [
+        entries = [
             (build_constant_evaluator(key).run, step.run, entry.optional)
             for key, step, entry in zip(keys, steps, node.entries, strict=True)
         ]
         return CompiledEvalStep(
-            lambda frame: _evaluate_map_literal(frame, rows), 40 + sum(step.cost for step in steps)
+            lambda frame: _evaluate_map_literal(frame, entries), 40 + sum(step.cost for step in steps)
         )
 
     def plan_logical_operator(self, node: syntax.Call) -> CompiledEvalStep:
@@ -234,9 +234,9 @@ def _build_literal_step(build: Run, steps: list[CompiledEvalStep], cost: int) ->
     return CompiledEvalStep(build, cost + sum(step.cost for step in steps))
 
 
-def _evaluate_list_literal(frame: Frame, rows: list[tuple[Run, bool]]) -> list[Any]:
+def _evaluate_list_literal(frame: Frame, entries: list[tuple[Run, bool]]) -> list[Any]:
     built = []
-    for run, optional in rows:
+    for run, optional in entries:
         value = run(frame)
         if optional:
             if type(value) is not Optional:
@@ -250,9 +250,9 @@ def _evaluate_list_literal(frame: Frame, rows: list[tuple[Run, bool]]) -> list[A
     return built
 
 
-def _evaluate_map_literal(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> dict[Any, Any]:
+def _evaluate_map_literal(frame: Frame, entries: list[tuple[Run, Run, bool]]) -> dict[Any, Any]:
     built: dict[Any, Any] = {}
-    for get_key, get_value, optional in rows:
+    for get_key, get_value, optional in entries:
         key, value = get_key(frame), get_value(frame)
         if optional:
             if type(value) is not Optional:

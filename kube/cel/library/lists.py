@@ -184,10 +184,10 @@ _TWO_LISTS: Final = (_LIST, _LIST)
 
 def _build_per_element_type_overloads() -> list[Overload]:
     """Returns the overloads of the functions that are declared once per element type."""
-    rows = []
+    overloads = []
     for name, kind in _COMPARABLE.items():
         elements = list_of(kind)
-        rows += [
+        overloads += [
             Overload(
                 "isSorted",
                 f"list_{name}_is_sorted_bool",
@@ -235,7 +235,7 @@ def _build_per_element_type_overloads() -> list[Overload]:
             ),
         ]
         if name in _ZERO_AND_ADD_BY_TYPE:
-            rows.append(
+            overloads.append(
                 Overload(
                     "sum",
                     f"list_{name}_sum_{name}",
@@ -246,7 +246,7 @@ def _build_per_element_type_overloads() -> list[Overload]:
                     **costs.VALUE_TRAVERSAL_COST,
                 )
             )
-    return rows
+    return overloads
 
 
 FUNCTIONS: Final = (

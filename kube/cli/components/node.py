@@ -44,10 +44,10 @@ async def start_node(
 
     Close ``stack`` only after the actor system has stopped.
     """
-    client, chance = TypedClient(transport), system.chance
-    api = KubeletApi(client, transport.connection.ca, system.clock, chance.fork("certificates"))
+    client, rng = TypedClient(transport), system.chance
+    api = KubeletApi(client, transport.connection.ca, system.clock, rng.fork("certificates"))
     stack.push_async_callback(api.aclose)
-    broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"))
+    broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"))
     stack.push_async_callback(broadcaster.aclose)
     config = replace(config, port=await _start_kubelet_api_listener(api, config.node_ip, port))
     programs = None
@@ -57,7 +57,7 @@ async def start_node(
         connection = transport.connection
         programs = HostProgramRunner(rules, system.clock, lambda: (connection.server, connection.ca))
         stack.push_async_callback(programs.aclose)
-    shared = SimulatedNodes(client, broadcaster, chance.fork("nodes"), programs)
+    shared = SimulatedNodes(client, broadcaster, rng.fork("nodes"), programs)
     if config.runtime in ("", SIMULATED):
         node: KubeletNode = shared.create_node(config)
     else:

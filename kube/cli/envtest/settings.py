@@ -113,10 +113,10 @@ def _load_or_create_key_pair(folder: Path | None, host: str) -> tuple[bytes, byt
     try:
         if not certificate.exists() and not key.exists():
             now = SystemClock().now()
-            authority = CertificateAuthority.create(now, SeededRandom.system())
-            made = authority.issue_server_cert(now, (host,))
+            ca = CertificateAuthority.create(now, SeededRandom.system())
+            made = ca.issue_server_cert(now, (host,))
             folder.mkdir(parents=True, exist_ok=True)
-            KeyPair(made.certificate + authority.certificate, made.key).write(folder, "apiserver")
+            KeyPair(made.certificate + ca.certificate, made.key).write(folder, "apiserver")
     except OSError as error:
         raise CommandError(f"--cert-dir {folder}: {error}") from None
     return _read_key_pair(f"--cert-dir {folder}", certificate, key)

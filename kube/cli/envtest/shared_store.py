@@ -73,16 +73,16 @@ class JournaledEtcdStore:
 
     async def run_until_released(self, released: threading.Event) -> None:
         """Runs the store without an API server until ``released`` is set, and then closes it."""
-        clock, chance = SystemClock(), SeededRandom.system()
+        clock, rng = SystemClock(), SeededRandom.system()
         async with AsyncExitStack() as parts:
             parts.callback(self.close)
-            store = LocalStore(StoreConfig(replicas=1), clock, chance.fork("store"))
+            store = LocalStore(StoreConfig(replicas=1), clock, rng.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
                 from kube.actors.snapshots.store import load_keys  # noqa: PLC0415  # only needed to restore data
 
                 load_keys(store.front, state.revision, state.keys, state.leases)
-            system = ActorSystem(clock=clock, chance=chance)
+            system = ActorSystem(clock=clock, chance=rng)
             parts.push_async_callback(system.stop)
             await start_store_member_actors(system, store)
             parts.push_async_callback(self.stop_serving)

@@ -177,7 +177,7 @@ def _build_oidc_authenticator(flags: Flags) -> JWTAuthenticator:
     claim, prefix = flags["oidc-username-claim"], flags["oidc-username-prefix"]
     if not prefix:
         prefix = "" if claim == "email" else f"{url}#"
-    groups, authority = flags["oidc-groups-claim"], flags["oidc-ca-file"]
+    groups, ca = flags["oidc-groups-claim"], flags["oidc-ca-file"]
     rules = []
     for text in flags["oidc-required-claim"]:
         name, equals, value = text.partition("=")
@@ -188,7 +188,7 @@ def _build_oidc_authenticator(flags: Flags) -> JWTAuthenticator:
         issuer=Issuer(
             url=url,
             audiences=(client,),
-            certificate_authority=_load_ca_bundle("--oidc-ca-file", authority).decode(),
+            certificate_authority=_load_ca_bundle("--oidc-ca-file", ca).decode(),
         ),
         claim_mappings=ClaimMappings(
             username=ClaimOrExpression(claim=claim, prefix="" if prefix == "-" else prefix),

@@ -60,7 +60,7 @@ API_PORT: Final = 6443
 def join(  # noqa: PLR0917  # click passes them by name
     host: str,
     token: str | None,
-    authority: str,
+    ca: str,
     node_name: str | None,
     node_ip: str | None,
     port: int | None,
@@ -84,7 +84,7 @@ def join(  # noqa: PLR0917  # click passes them by name
     name = node_name or socket.gethostname().lower()
     try:
         server = normalize_server_url(host if "://" in host else f"https://{host}")
-        parsed = JoinToken.parse(token, authority) if token else None
+        parsed = JoinToken.parse(token, ca) if token else None
     except KubeconfigError:
         raise CommandError(f"{host!r} is not a host; write HOST or HOST:PORT") from None
     except ValueError as error:

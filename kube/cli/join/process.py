@@ -103,9 +103,9 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
         async with ActorSystem(clock=clock, causes=own) as system:
             renewals = await stack.enter_async_context(TaskOwner("node certificate"))
             request = partial(request_certificate, TypedClient(transport), CLIENT, wanted.name)
-            chance = system.chance.fork("node certificate")
+            rng = system.chance.fork("node certificate")
             renewing = run_certificate_rotation_loop(
-                identity.current, request, identity.update_credential, clock=clock, chance=chance
+                identity.current, request, identity.update_credential, clock=clock, chance=rng
             )
             renewals.start(renewing, name="renewal")
             api = await start_node(

@@ -126,19 +126,19 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
     """Yields a backup of a data directory. The store is started briefly, so that it recovers every
     acknowledged write.
     """
-    chance = SeededRandom.system()
+    rng = SeededRandom.system()
     try:
         stored = read_store_info(path)
         if stored is None:
             raise CommandError(f"{path} contains no store")
-        directory = open_store(path, len(stored.members), chance)
+        directory = open_store(path, len(stored.members), rng)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     guard = StallTolerantClock(SystemClock())
     guard.start()
-    store = LocalStore(StoreConfig(replicas=len(stored.members)), guard, chance, directory=directory)
+    store = LocalStore(StoreConfig(replicas=len(stored.members)), guard, rng, directory=directory)
     try:
-        async with ActorSystem(clock=guard, chance=chance) as system:
+        async with ActorSystem(clock=guard, chance=rng) as system:
             await start_store_member_actors(system, store)
             for piece in encode_backup(await store.state()):
                 yield piece

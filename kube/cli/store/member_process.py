@@ -88,8 +88,8 @@ def _peer_tls_files(flags: dict[str, Any]) -> TLSFiles | None:
         raise CommandError(
             "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file must be given together"
         )
-    cert, key, authority = given
-    return TLSFiles(cert, key, authority, client_cert_auth=flags["peer_client_cert_auth"])
+    cert, key, ca = given
+    return TLSFiles(cert, key, ca, client_cert_auth=flags["peer_client_cert_auth"])
 
 
 def _build_store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
@@ -188,7 +188,7 @@ class _MemberProcess:
         self._clock = clock
         self._stopped = stopped
         self._parts = parts
-        self._chance = SeededRandom.system()
+        self._rng = SeededRandom.system()
         self._tasks = TaskOwner("store-member")
         self._removed = False
         self._running: StandaloneFrontend | None = None
@@ -253,7 +253,7 @@ class _MemberProcess:
             member=identity.member,
             applied=lambda: 0 if self._running is None else self._running.applied_index,
             clock=self._clock,
-            rng=self._chance.fork("peers"),
+            rng=self._rng.fork("peers"),
             tls=self._peer_tls,
             removed=self._on_member_removed,
             fresh=not identity.stored,
@@ -282,7 +282,7 @@ class _MemberProcess:
         if path is None:
             return await self._bootstrap_memory_storage(identity)
         own = WalIdentity(identity.cluster_id, identity.member)
-        directory = open_member_directory(path, own, identity.initial, self._chance.fork("directory"))
+        directory = open_member_directory(path, own, identity.initial, self._rng.fork("directory"))
         self._parts.callback(directory.close)
         if identity.stored:
             flags = self._flags
@@ -301,7 +301,7 @@ class _MemberProcess:
             [each for each in identity.members if each.id != identity.member],
             self._create_peer_client(),
             clock=self._clock,
-            rng=self._chance.fork("incarnation"),
+            rng=self._rng.fork("incarnation"),
             waiting=_print_waiting_message,
         )
         return create_memory_storage(MemberTable(identity.members))
@@ -312,7 +312,7 @@ class _MemberProcess:
         return StandaloneFrontend(
             self._config,
             self._clock,
-            self._chance.fork("store"),
+            self._rng.fork("store"),
             member=identity.member,
             cluster=identity.cluster_id,
             network=network,
@@ -326,10 +326,10 @@ class _MemberProcess:
     ) -> tuple[StandaloneStore, ActorSystem]:
         """Creates the store and starts the member's actor."""
         strict = self._flags["strict_reconfig_check"]
-        rng = self._chance.fork("leases")
+        rng = self._rng.fork("leases")
         store = StandaloneStore(self._config, self._clock, rng, front, network, strict=strict)
         self._parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=self._clock, chance=self._chance)
+        system = ActorSystem(clock=self._clock, chance=self._rng)
         self._parts.push_async_callback(system.stop)
         await system.start(lambda: StoreMember(store, member), name=f"store-{member:x}")
         return store, system

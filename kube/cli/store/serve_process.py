@@ -32,11 +32,11 @@ async def serve_store(flags: dict[str, Any]) -> None:
         guard = StallTolerantClock(SystemClock())
         guard.start()
         parts.callback(guard.stop)
-        chance = SeededRandom.system()
-        directory = _open_directory(flags, chance, parts)
-        store = LocalStore(config, guard, chance.fork("store"), directory=directory)
+        rng = SeededRandom.system()
+        directory = _open_directory(flags, rng, parts)
+        store = LocalStore(config, guard, rng.fork("store"), directory=directory)
         parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=guard, chance=chance)
+        system = ActorSystem(clock=guard, chance=rng)
         parts.push_async_callback(system.stop)
         await start_store_member_actors(system, store)
         served = await api.serve_store(store, guard, parts)
@@ -48,14 +48,14 @@ async def serve_store(flags: dict[str, Any]) -> None:
 
 
 def _open_directory(
-    flags: dict[str, Any], chance: SeededRandom, parts: contextlib.AsyncExitStack
+    flags: dict[str, Any], rng: SeededRandom, parts: contextlib.AsyncExitStack
 ) -> StoreDirectory | None:
     """Opens the data directory, or returns None without --data-dir. Raises CommandError."""
     path = flags["data_dir"]
     if path is None:
         return None
     try:
-        directory = open_store(path, int(flags["replicas"]), chance.fork("directory"))
+        directory = open_store(path, int(flags["replicas"]), rng.fork("directory"))
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     parts.callback(directory.close)

@@ -117,18 +117,18 @@ def _tls_files_from_flags(flags: dict[str, Any], *, secure: bool) -> TLSFiles | 
     --trusted-ca-file is given. Raises CommandError.
     """
     names = ("cert_file", "key_file", "trusted_ca_file", "client_cert_auth")
-    cert, key, authority, client_cert_auth = (flags[name] for name in names)
+    cert, key, ca, client_cert_auth = (flags[name] for name in names)
     if not secure:
-        if cert or key or authority or client_cert_auth:
+        if cert or key or ca or client_cert_auth:
             raise CommandError(f"certificates are given, but {_CLIENT_URLS_FLAG} has no https:// URL")
         return None
     if cert is None or key is None:
         raise CommandError("a URL with https:// needs a certificate: give --cert-file and --key-file")
-    if client_cert_auth and authority is None:
+    if client_cert_auth and ca is None:
         raise CommandError(
             "--client-cert-auth needs --trusted-ca-file, the certificate authority of the clients"
         )
-    return TLSFiles(cert, key, authority, client_cert_auth=authority is not None)
+    return TLSFiles(cert, key, ca, client_cert_auth=ca is not None)
 
 
 def _parse_retention(flags: dict[str, Any]) -> float:

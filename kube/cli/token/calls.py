@@ -67,9 +67,9 @@ async def create_join_token(
 
 
 async def create_access_token(
-    client: TypedClient, connection: Connection, role: str, authority: Path
+    client: TypedClient, connection: Connection, role: str, ca: Path
 ) -> dict[str, str]:
-    """Creates a token for a ClusterRole and writes the cluster's CA certificate to ``authority``. Returns the
+    """Creates a token for a ClusterRole and writes the cluster's CA certificate to ``ca``. Returns the
     environment variables for ``kube env``. Raises ApiError or CommandError.
     """
     if not connection.ca:
@@ -84,12 +84,12 @@ async def create_access_token(
     )
     await _ensure_object_exists(client, binding)
     asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_TOKEN_TTL_SECONDS))
-    answer = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
+    response = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
-        write_owner_only_file(authority, connection.ca)  # atomically, because other jobs may be reading it
+        write_owner_only_file(ca, connection.ca)  # atomically, because other jobs may be reading it
     except OSError as error:
         raise CommandError(f"cannot write the CA certificate beside the kubeconfig: {error}") from None
-    return {"KUBE_URL": connection.server, "KUBE_CA": str(authority), "KUBE_TOKEN": answer.status.token}
+    return {"KUBE_URL": connection.server, "KUBE_CA": str(ca), "KUBE_TOKEN": response.status.token}
 
 
 async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:

@@ -114,11 +114,11 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
     command creates and binds to the role. Deleting the account revokes its tokens.
     """  # noqa: D301  # click needs the \b as a character
     path = find_kube_up_kubeconfig(kubeconfig, name).absolute()
-    authority = path.with_name(f"{path.name}.ca.crt")
+    ca = path.with_name(f"{path.name}.ca.crt")
     variables = _run_with_client(
         name,
         path,
-        lambda client, connection, _: calls.create_access_token(client, connection, role, authority),
+        lambda client, connection, _: calls.create_access_token(client, connection, role, ca),
     )
     variables["KUBECONFIG"] = str(path)
     if output == "json":

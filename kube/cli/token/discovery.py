@@ -57,7 +57,7 @@ async def discover_cluster(server: str, token: JoinToken) -> Connection:
     stranger = Connection(server=server, insecure=True)
     info = await _fetch_cluster_info(stranger)
     content = info.get(SIGNED_KEY, "")
-    authority, hashes = _extract_ca(content, server)
+    ca, hashes = _extract_ca(content, server)
     if token.authority not in hashes:
         raise CommandError(
             f"{server} is not the cluster for which the token was made: it has another certificate authority. "
@@ -70,7 +70,7 @@ async def discover_cluster(server: str, token: JoinToken) -> Connection:
         )
     if not hmac.compare_digest(shown, compute_detached_jws(content, token.id, token.secret)):
         raise CommandError("the second part of the token is wrong; copy the whole command again")
-    known = replace(stranger, insecure=False, ca=authority, tls_server_name=SERVER_NAME)
+    known = replace(stranger, insecure=False, ca=ca, tls_server_name=SERVER_NAME)
     if (await _fetch_cluster_info(known)).get(SIGNED_KEY) != content:
         raise CommandError(f"{server} has changed what it says about the cluster; try again")
     return known
@@ -102,9 +102,9 @@ def _extract_ca(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
     """Returns the CA (as PEM) in the cluster-info kubeconfig, and its hashes. Raises CommandError."""
     try:
         tree = json.decode(next(parse_manifest_documents(content)).json)
-        authority = pem.normalize_certificates(
+        ca = pem.normalize_certificates(
             b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"])
         )
-        return authority, ca_cert_hashes(authority)
+        return ca, ca_cert_hashes(ca)
     except (ValueError, LookupError, TypeError, StopIteration):
         raise CommandError(f"{server} describes its cluster in a form that can't be read") from None

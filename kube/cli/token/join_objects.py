@@ -56,7 +56,7 @@ _KUBELET_CONFIG: Final = {
 """The configuration for kubelets that kubeadm starts. The API server verifies their serving certificates."""
 
 
-def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) -> Iterator[Any]:
+def build_bootstrap_objects(server: str, ca: bytes, service_cidr: str) -> Iterator[Any]:
     """Yields the objects to create. ``server`` is the URL at which new nodes reach the API server."""
     yield ClusterRole(
         metadata=ObjectMeta(name="kubeadm:get-nodes"),
@@ -83,7 +83,7 @@ def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) ->
         "clusters": [
             {
                 "name": "",
-                "cluster": {"certificate-authority-data": _encode_base64(authority), "server": server},
+                "cluster": {"certificate-authority-data": _encode_base64(ca), "server": server},
             }
         ],
     }

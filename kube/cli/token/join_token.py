@@ -32,32 +32,32 @@ class JoinToken(NamedTuple):
         return f"{self.id}.{self.secret}"
 
     @classmethod
-    def new(cls, authority: str, chance: SeededRandom) -> Self:
-        return cls(_random_string(6, chance), _random_string(16, chance), authority)
+    def new(cls, ca: str, rng: SeededRandom) -> Self:
+        return cls(_random_string(6, rng), _random_string(16, rng), ca)
 
     @classmethod
-    def parse(cls, text: str, authority: str = "") -> Self:
-        """Parses a token. ``authority`` is the CA hash to use if the token does not include one. Raises ValueError."""
+    def parse(cls, text: str, ca: str = "") -> Self:
+        """Parses a token. ``ca`` is the CA hash to use if the token does not include one. Raises ValueError."""
         found = _TOKEN.fullmatch(text.strip())
         if found is None:
             raise ValueError(
                 "it does not have the form ID.SECRET@sha256:HASH, so a part is missing or mistyped; copy the command "
                 "that kube token create has printed"
             )
-        authority = (found[3] or authority).lower()
-        if not authority:
+        ca = (found[3] or ca).lower()
+        if not ca:
             raise ValueError(
                 "it lacks the hash of the cluster's certificate authority; copy the whole token, or add "
                 "--discovery-token-ca-cert-hash"
             )
-        if not _HASH.fullmatch(authority):
-            raise ValueError(f"{authority!r} is not a hash; write it as sha256: and 64 hexadecimal digits")
-        return cls(found[1], found[2], authority)
+        if not _HASH.fullmatch(ca):
+            raise ValueError(f"{ca!r} is not a hash; write it as sha256: and 64 hexadecimal digits")
+        return cls(found[1], found[2], ca)
 
 
-def _random_string(count: int, chance: SeededRandom) -> str:
+def _random_string(count: int, rng: SeededRandom) -> str:
     """Returns ``count`` random characters. They are drawn from a 256-bit number, so the modulo bias is negligible."""
-    number, letters = int.from_bytes(chance.token(32), "big"), []
+    number, letters = int.from_bytes(rng.token(32), "big"), []
     for _ in range(count):
         number, index = divmod(number, len(_ALPHABET))
         letters.append(_ALPHABET[index])

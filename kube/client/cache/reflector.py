@@ -59,12 +59,12 @@ class Reflector(Generic[T]):
     If ``latest`` is True, the first list must return the server's latest state instead of a cached one.
     """
 
-    def __init__(self, indexer: Indexer[T], chance: random.Random, *, latest: bool = False) -> None:
+    def __init__(self, indexer: Indexer[T], rng: random.Random, *, latest: bool = False) -> None:
         self.indexer = indexer
         self.resource_version = ""
         """The last resource version seen, from which a watch resumes."""
         self.synced = False
-        self._rng = chance
+        self._rng = rng
         self._latest = latest
         """Whether the next list must return the server's latest state."""
         self._attempts = 0

@@ -29,14 +29,14 @@ async def discover_resources(
         except ApiError as error:  # an unavailable extension server must not hide other groups
             failures.append(f"{group}/{version} could not be read: {error}")
             return
-        for row in resources_from_discovery(group, version, found):
-            if row.gvr not in table:
+        for resource in resources_from_discovery(group, version, found):
+            if resource.gvr not in table:
                 # Of the subresources, only scale has its own type. The others use the parent resource's type.
-                scales = (each for each in row.subresources if each.kind == "Scale")
+                scales = (each for each in resource.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
-                table.add(replace(row, subresources=typed))
+                table.add(replace(resource, subresources=typed))
 
-    known = {row.group_version for row in table if table.is_builtin(row)}
+    known = {resource.group_version for resource in table if table.is_builtin(resource)}
     groups = serializer.decode(APIGroupList, await transport.get_raw("/apis")).groups
     served = [("", "v1"), *((group.name, each.version) for group in groups for each in group.versions)]
     await asyncio.gather(*(add_group_version(*each) for each in served if (each in known) is built_in))

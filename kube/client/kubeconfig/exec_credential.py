@@ -119,15 +119,15 @@ class ExecPlugin:
 
     def _decode_credential(self, output: bytes) -> Credential:
         try:
-            answer = msgspec.convert(_parse_output(output), _ExecCredentialOutput)
+            response = msgspec.convert(_parse_output(output), _ExecCredentialOutput)
         except (msgspec.MsgspecError, ValueError) as error:
             raise ExecError(f"decoding stdout: {error}") from None
-        if answer.api_version != self._config.api_version:
+        if response.api_version != self._config.api_version:
             raise ExecError(
                 f"exec plugin is configured to use API version {self._config.api_version},"
-                f" plugin returned version {answer.api_version}"
+                f" plugin returned version {response.api_version}"
             )
-        status = answer.status
+        status = response.status
         if status is None:
             raise ExecError("exec plugin didn't return a status field")
         if bool(status.client_certificate_data) != bool(status.client_key_data):

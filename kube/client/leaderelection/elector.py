@@ -39,7 +39,7 @@ class LeaderElector:
         self,
         client: TypedClient,
         clock: Clock,
-        chance: SeededRandom,
+        rng: SeededRandom,
         *,
         name: str,
         identity: str,
@@ -59,7 +59,7 @@ class LeaderElector:
         self._client = client
         self._clock = clock
         self._elapsed = elapsed if elapsed is not None else clock.monotonic
-        self._rng = chance
+        self._rng = rng
         self._name = name
         self._namespace = namespace
         self._recorder = recorder

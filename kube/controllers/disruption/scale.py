@@ -70,14 +70,14 @@ class ExpectedScaleFinder:
         self, reference: OwnerReference, namespace: str
     ) -> tuple[str, int] | None:
         """Reads the owner's ``scale`` subresource, which also works for custom resources."""
-        row = self._client.resources.by_api_version(reference.api_version, reference.kind)
-        if row is None:
+        resource = self._client.resources.by_api_version(reference.api_version, reference.kind)
+        if resource is None:
             raise NoScaleError(f'no matches for kind "{reference.kind}" in version "{reference.api_version}"')
-        if row.subresource("scale") is None:
-            name = f"{row.plural}.{row.group}" if row.group else row.plural
+        if resource.subresource("scale") is None:
+            name = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
             raise NoScaleError(f"{name} does not implement the scale subresource")
         with ignoring_errors(is_not_found):
-            scale = await self._client.get_subresource(row, reference.name, "scale", namespace=namespace)
+            scale = await self._client.get_subresource(resource, reference.name, "scale", namespace=namespace)
             if scale.metadata.uid == reference.uid:
                 return reference.uid, scale.spec.replicas
         return None

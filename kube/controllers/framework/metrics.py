@@ -192,15 +192,15 @@ class ControllerMetrics:
 
     def __init__(self, metrics: Metrics, controller: str) -> None:
         self._families: dict[str, MetricFamily[Any]] = {}
-        for name, row in METRIC_DEFINITIONS[controller].items():
+        for name, metric in METRIC_DEFINITIONS[controller].items():
             whole = f"{controller}_{name}"
             family: MetricFamily[Any] = (
-                metrics.histogram(whole, row.text, row.labels, row.buckets)
-                if row.buckets
-                else metrics.counter(whole, row.text, row.labels)
+                metrics.histogram(whole, metric.text, metric.labels, metric.buckets)
+                if metric.buckets
+                else metrics.counter(whole, metric.text, metric.labels)
             )
             self._families[name] = family
-            if not row.labels:
+            if not metric.labels:
                 family.get_or_create_series()
 
     def inc(self, name: str, *labels: str, by: float = 1) -> None:

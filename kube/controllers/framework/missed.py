@@ -35,20 +35,20 @@ class FailedChangeRetrier:
     def watches_all_kinds(self) -> bool:
         return hasattr(self._controller, "watch_of")
 
-    def add_watch_for_new_kind(self, row: Resource) -> int | None:
+    def add_watch_for_new_kind(self, resource: Resource) -> int | None:
         """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not need it."""
-        watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # optional method
+        watch: Watch[Any] | None = getattr(self._controller, "watch_of")(resource)  # noqa: B009  # optional method
         if watch is None:
             return None
         number = next(self._numbers)
         self.watches[number] = watch
         return number
 
-    def remove_watch(self, row: Resource) -> None:
+    def remove_watch(self, resource: Resource) -> None:
         """Drops the watch for a kind that is no longer served, so that the kind's schema can be freed."""
-        self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != row.gvr}
+        self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != resource.gvr}
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:
-            forget_kind(row)
+            forget_kind(resource)
 
     def record_failed_change(self, number: int, old: HasMetadata | None, new: HasMetadata | None) -> str:
         """Records a failed change from watch ``number``, and returns the key under which to retry it."""

@@ -50,7 +50,11 @@ class OwnersByState(Struct):
 
 def filter_deletable_resources(resources: Iterable[Resource]) -> list[Resource]:
     needed = {"delete", "list", "watch"}
-    return [row for row in resources if needed <= set(row.verbs) and (row.group, row.plural) not in IGNORED]
+    return [
+        resource
+        for resource in resources
+        if needed <= set(resource.verbs) and (resource.group, resource.plural) not in IGNORED
+    ]
 
 
 def is_deleting_in_foreground(metadata: ObjectMeta) -> bool:
@@ -107,27 +111,27 @@ class GarbageCollector:
         self.graph = OwnershipGraph(self._is_namespaced)
 
     def _is_namespaced(self, api_version: str, kind: str) -> bool:
-        row = self._resources.by_api_version(api_version, kind)
-        return row is None or row.namespaced
+        resource = self._resources.by_api_version(api_version, kind)
+        return resource is None or resource.namespaced
 
     def watches(self) -> Sequence[Watch[Any]]:
         return [
-            Watch(row.gvr, self._make_graph_update_handler(row))
-            for row in filter_deletable_resources(self._resources.list_storage_version_resources())
+            Watch(resource.gvr, self._make_graph_update_handler(resource))
+            for resource in filter_deletable_resources(self._resources.list_storage_version_resources())
         ]
 
-    def watch_of(self, row: Resource) -> Watch[Any] | None:
+    def watch_of(self, resource: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup."""
         return next(
             (
-                Watch(row.gvr, self._make_graph_update_handler(row))
-                for row in filter_deletable_resources((row,))
+                Watch(resource.gvr, self._make_graph_update_handler(resource))
+                for resource in filter_deletable_resources((resource,))
             ),
             None,
         )
 
-    def _make_graph_update_handler(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
-        graph, api_version, kind = self.graph, row.api_version, row.kind
+    def _make_graph_update_handler(self, resource: Resource) -> Callable[[Any, Any], Iterable[str]]:
+        graph, api_version, kind = self.graph, resource.api_version, resource.kind
 
         def update_graph(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
@@ -150,9 +154,9 @@ class GarbageCollector:
 
     def differences(self) -> Iterable[str]:
         fresh = OwnershipGraph(self._is_namespaced)
-        for row in filter_deletable_resources(self._resources.list_storage_version_resources()):
-            for obj in self._environment.listers.lister(row.gvr).list():
-                fresh.observe_object(row.api_version, row.kind, obj.metadata)
+        for resource in filter_deletable_resources(self._resources.list_storage_version_resources()):
+            for obj in self._environment.listers.lister(resource.gvr).list():
+                fresh.observe_object(resource.api_version, resource.kind, obj.metadata)
                 while fresh.link_next_owner_reference_batch(obj.metadata.uid) is not None:
                     pass
         return self.graph.differences(fresh)
@@ -234,8 +238,8 @@ class GarbageCollector:
         """
         owners = OwnersByState()
         for number, reference in enumerate(node.owners, 1):
-            row = self._resources.by_api_version(reference.api_version, reference.kind)
-            if row is not None and row.namespaced and not node.identity.namespace:
+            resource = self._resources.by_api_version(reference.api_version, reference.kind)
+            if resource is not None and resource.namespaced and not node.identity.namespace:
                 return None
             metadata = await self._find_owner_metadata(node, reference)
             if metadata is None:
@@ -275,17 +279,17 @@ class GarbageCollector:
         if not any(each.blocks_deletion_of(node) for each in node.dependents.values()):
             await self._remove_finalizer(node.identity, FINALIZER_FOREGROUND)
             return
-        async for portion in self._iter_dependent_batches(node):
+        async for batch in self._iter_dependent_batches(node):
             self._enqueue(
                 each.identity.uid
-                for each in portion
+                for each in batch
                 if not each.being_deleted and each.blocks_deletion_of(node)
             )
 
     async def _orphan_dependents(self, node: GraphNode) -> None:
         owners = [node.identity.uid]
         results = []
-        async for portion in self._iter_dependent_batches(node):
+        async for batch in self._iter_dependent_batches(node):
             results += await self._environment.gather(
                 [
                     partial(
@@ -293,7 +297,7 @@ class GarbageCollector:
                         each.identity,
                         build_remove_owners_patch(each.identity.uid, owners),
                     )
-                    for each in portion
+                    for each in batch
                 ]
             )
         for result in results:
@@ -315,15 +319,15 @@ class GarbageCollector:
         self, method: Callable[..., Any], identity: ObjectIdentity, *args: Any, **options: Any
     ) -> Any:
         """Calls a client method for the object. Raises UnknownOwnerError if its kind is not served."""
-        row = self._resources.by_api_version(identity.api_version, identity.kind)
-        if row is None:
+        resource = self._resources.by_api_version(identity.api_version, identity.kind)
+        if resource is None:
             raise UnknownOwnerError(f"{identity.api_version}/{identity.kind} is not served")
-        return await method(row, identity.name, *args, namespace=identity.namespace or None, **options)
+        return await method(resource, identity.name, *args, namespace=identity.namespace or None, **options)
 
     def _get_cached_object(self, identity: ObjectIdentity) -> HasMetadata | None:
         """Returns the object from the shared cache, or None if it is missing or has another UID."""
-        row = self._resources.by_api_version(identity.api_version, identity.kind)
-        home = None if row is None else self._resources.storage_resource_for(row)
+        resource = self._resources.by_api_version(identity.api_version, identity.kind)
+        home = None if resource is None else self._resources.storage_resource_for(resource)
         if home is None:
             return None
         found: HasMetadata | None = self._environment.listers.lister(home.gvr).get(
@@ -342,8 +346,8 @@ class GarbageCollector:
         """Patches the object, ignoring NotFound errors. The patch includes the UID, so it never applies to a
         new object with the same name.
         """
-        row = self._resources.by_api_version(identity.api_version, identity.kind)
-        kind = "merge" if row is not None and row.is_custom else "strategic"
+        resource = self._resources.by_api_version(identity.api_version, identity.kind)
+        kind = "merge" if resource is not None and resource.is_custom else "strategic"
         with ignoring_errors(is_not_found):
             if kind == "merge" and (held := await self._fetch_object(identity)) is not None:
                 patch = to_merge_patch(patch, held.metadata)

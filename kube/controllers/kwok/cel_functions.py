@@ -23,7 +23,7 @@ _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
 """The operators that are overloaded for a quantity and an integer."""
 
 
-def build_cel_functions(now: Callable[[], float], chance: SeededRandom) -> tuple[Overload, ...]:
+def build_cel_functions(now: Callable[[], float], rng: SeededRandom) -> tuple[Overload, ...]:
     """Returns KWOK's CEL functions. Each function that takes an argument can also be called as a method on it."""
 
     def age_in_seconds(obj: Any) -> float:
@@ -31,7 +31,7 @@ def build_cel_functions(now: Callable[[], float], chance: SeededRandom) -> tuple
 
     rows: tuple[tuple[str, tuple[Type, ...], Type, Callable[..., Any]], ...] = (
         ("Now", (), TIMESTAMP, lambda: Timestamp(int(now() * NANO))),
-        ("Rand", (), DOUBLE, chance.random),
+        ("Rand", (), DOUBLE, rng.random),
         ("UnixSecond", (TIMESTAMP,), DOUBLE, lambda time: time.nanoseconds / NANO),
         ("SinceSecond", (DYN,), DOUBLE, age_in_seconds),
         ("Quantity", (STRING,), DOUBLE, _quantity_to_float),

@@ -150,11 +150,11 @@ class KwokController:
     # Mapping changes to keys
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = filter_deletable_resources(self._resources.list_storage_version_resources())
+        resources = filter_deletable_resources(self._resources.list_storage_version_resources())
         return [
-            Watch(row.gvr, self._make_key_func(row), INDEX if row.gvr == _PODS else {})
-            for row in rows
-            if row.group != RESOURCE[0]
+            Watch(resource.gvr, self._make_key_func(resource), INDEX if resource.gvr == _PODS else {})
+            for resource in resources
+            if resource.group != RESOURCE[0]
         ]
 
     def startup_reconcile_keys(self) -> Iterable[str]:
@@ -166,20 +166,21 @@ class KwokController:
             for name in (() if self._machines is None else self._machines.node_names())
         ]
 
-    def watch_of(self, row: Resource) -> Watch[Any] | None:
+    def watch_of(self, resource: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup, which includes KWOK's own kinds."""
-        if row.gvr == RESOURCE:
-            return Watch(row.gvr, lambda _old, _new: (_RELOAD_STAGES_KEY,))
-        if row.group == RESOURCE[0] and row.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
-            return Watch(row.gvr, lambda _old, _new: (f"{_RELOAD_USAGES_KEY_PREFIX}{row.plural}",))
-        if row.group == RESOURCE[0] and row.plural in _ALTERNATIVES:
-            return Watch(row.gvr, partial(_keys_for_unsupported_object, row.plural))
+        if resource.gvr == RESOURCE:
+            return Watch(resource.gvr, lambda _old, _new: (_RELOAD_STAGES_KEY,))
+        if resource.group == RESOURCE[0] and resource.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
+            return Watch(resource.gvr, lambda _old, _new: (f"{_RELOAD_USAGES_KEY_PREFIX}{resource.plural}",))
+        if resource.group == RESOURCE[0] and resource.plural in _ALTERNATIVES:
+            return Watch(resource.gvr, partial(_keys_for_unsupported_object, resource.plural))
         return next(
-            (Watch(each.gvr, self._make_key_func(each)) for each in filter_deletable_resources((row,))), None
+            (Watch(each.gvr, self._make_key_func(each)) for each in filter_deletable_resources((resource,))),
+            None,
         )
 
-    def _make_key_func(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
-        gvr, prefix = row.gvr, _key_prefix(row.gvr)
+    def _make_key_func(self, resource: Resource) -> Callable[[Any, Any], Iterable[str]]:
+        gvr, prefix = resource.gvr, _key_prefix(resource.gvr)
 
         def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
@@ -296,12 +297,12 @@ class KwokController:
             except (msgspec.ValidationError, ExpressionError) as error:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", str(error))
                 continue
-            row = self._resources.by_api_version(spec.resource_ref.api_group, spec.resource_ref.kind)
-            if row is None:
+            resource = self._resources.by_api_version(spec.resource_ref.api_group, spec.resource_ref.kind)
+            if resource is None:
                 kind = f"{spec.resource_ref.api_group} {spec.resource_ref.kind}"
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", f"there is no kind {kind}")
             else:
-                found[row.gvr].append(Stage(obj.metadata.name, spec))
+                found[resource.gvr].append(Stage(obj.metadata.name, spec))
         # Use a dict as an ordered set, to keep the order deterministic.
         affected = dict.fromkeys((*found, *self._lifecycles, _NODES))
         self._lifecycles = {gvr: StageLifecycle(stages, self._conditions) for gvr, stages in found.items()}
@@ -372,7 +373,7 @@ class KwokController:
         self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: StageLifecycle
     ) -> Result:
         """Selects the next Stage for each new version of an object, and runs it when it is due."""
-        now, chance = self._environment.now(), self._environment.chance
+        now, rng = self._environment.now(), self._environment.chance
         plan, version = self._plans.get(key), obj.metadata.resource_version
         if plan is not None and plan.version != version:
             plan = None
@@ -386,12 +387,12 @@ class KwokController:
         if self._lifecycles.get(gvr) is not lifecycle:
             return Result()  # the Stages were reloaded, which requeues every object
         if plan is None:
-            stage = lifecycle.select_stage(subject, chance)
+            stage = lifecycle.select_stage(subject, rng)
             if stage is None:
                 self._plans.pop(key, None)
                 return Result()
             plan = self._plans[key] = _ScheduledStage(
-                version, stage, now + compute_stage_delay(stage, subject, now, chance)
+                version, stage, now + compute_stage_delay(stage, subject, now, rng)
             )
             if plan.due > now:
                 return Result(plan.due - now)

@@ -65,8 +65,8 @@ def _compile_jq(expression: str) -> Any:
 class CelEvaluator:
     """Compiles and evaluates CEL expressions in which ``self`` is the object."""
 
-    def __init__(self, now: Callable[[], float], chance: SeededRandom) -> None:
-        self._now, self._chance = now, chance
+    def __init__(self, now: Callable[[], float], rng: SeededRandom) -> None:
+        self._now, self._rng = now, rng
         self._program = memoize(1024)(self._compile)
 
     def check(self, expression: str) -> None:
@@ -84,7 +84,7 @@ class CelEvaluator:
 
     @cached_property
     def _environment(self) -> Environment:
-        return Environment({"self": DYN}, functions=build_cel_functions(self._now, self._chance))
+        return Environment({"self": DYN}, functions=build_cel_functions(self._now, self._rng))
 
     def _compile(self, expression: str) -> Any:
         return self._environment.compile(expression)

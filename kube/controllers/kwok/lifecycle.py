@@ -63,7 +63,7 @@ class StageLifecycle:
                 queries.append(each)
         self.queries = JqQueries(queries)
 
-    def select_stage(self, subject: StageEvaluatedObject, chance: random.Random) -> Stage | None:
+    def select_stage(self, subject: StageEvaluatedObject, rng: random.Random) -> Stage | None:
         """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
         resort.
         """
@@ -73,13 +73,11 @@ class StageLifecycle:
         weights = [_compute_stage_weight(stage, subject) for stage in fitting]
         if not any(weight > 0 for weight in weights):
             known = [stage for stage, weight in zip(fitting, weights, strict=True) if weight != _UNSET]
-            return chance.choice(known or fitting)
-        return chance.choices(fitting, [max(weight, 0) for weight in weights])[0]
+            return rng.choice(known or fitting)
+        return rng.choices(fitting, [max(weight, 0) for weight in weights])[0]
 
 
-def compute_stage_delay(
-    stage: Stage, subject: StageEvaluatedObject, now: float, chance: random.Random
-) -> float:
+def compute_stage_delay(stage: Stage, subject: StageEvaluatedObject, now: float, rng: random.Random) -> float:
     """Returns the seconds until the Stage runs."""
     spec = stage.spec.delay
     shortest = _resolve_duration(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
@@ -92,7 +90,7 @@ def compute_stage_delay(
         )
     if longest is None:
         return max(shortest, 0.0)
-    return max(longest if longest <= shortest else chance.uniform(shortest, longest), 0.0)
+    return max(longest if longest <= shortest else rng.uniform(shortest, longest), 0.0)
 
 
 def render_patch(patch: StagePatch, subject: StageEvaluatedObject, functions: Functions) -> Any:

@@ -83,12 +83,12 @@ class StageExecutor:
 
     async def _apply_object(self, patch: StagePatch, body: Any, metadata: ObjectMeta) -> None:
         """Creates or updates the object that a template describes, using server-side apply."""
-        row = self._resources.by_api_version(str(body.get("apiVersion")), str(body.get("kind")))
-        if row is None:
+        resource = self._resources.by_api_version(str(body.get("apiVersion")), str(body.get("kind")))
+        if resource is None:
             raise ValueError("template must include apiVersion and kind of a known resource")
         about = body.get("metadata", {})
         await self._client.patch(
-            row.gvr,
+            resource.gvr,
             str(about.get("name", "")),
             Patch(PATCH_TYPES["apply"], msgspec.json.encode(body)),
             namespace=about.get("namespace") or metadata.namespace or None,

@@ -67,10 +67,10 @@ class UsageSpec(Struct, frozen=True):
 class ResourceUsageEvaluator:
     """Computes container usage, in CPU cores and bytes."""
 
-    def __init__(self, now: Callable[[], float], chance: SeededRandom) -> None:
+    def __init__(self, now: Callable[[], float], rng: SeededRandom) -> None:
         variables = dict.fromkeys(("pod", "node", "container"), DYN)
         self._program = memoize(_CACHE_SIZE)(
-            Environment(variables, functions=build_cel_functions(now, chance)).compile
+            Environment(variables, functions=build_cel_functions(now, rng)).compile
         )
         self._of_pods: dict[tuple[str, str], UsageSpec] = {}
         self._of_cluster: tuple[UsageSpec, ...] = ()

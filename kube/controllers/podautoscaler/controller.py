@@ -156,7 +156,7 @@ class HorizontalPodAutoscalerController:
     ) -> HorizontalPodAutoscalerStatus:
         spec = look.autoscaler.spec
         try:
-            row, scale = await self._get_target_scale(look.autoscaler)
+            resource, scale = await self._get_target_scale(look.autoscaler)
         except (ApiError, NoScaleError) as error:
             message = f"the HPA controller was unable to get the target's current scale: {error}"
             if look.update_condition(ABLE_TO_SCALE, False, "FailedGetScale", message):
@@ -192,26 +192,32 @@ class HorizontalPodAutoscalerController:
                 why = _BELOW_MINIMUM
         if wanted == current:
             return look.build_status(current, current)
-        return await self._update_target_scale(look, row, scale, wanted, why)
+        return await self._update_target_scale(look, resource, scale, wanted, why)
 
     async def _get_target_scale(self, autoscaler: HorizontalPodAutoscaler) -> tuple[Resource, Scale]:
         """Returns the target's resource and its Scale. Raises ApiError or NoScaleError."""
         target = autoscaler.spec.scale_target_ref
         group = target.api_version.rpartition("/")[0]
-        rows = [row for row in self._client.resources if (row.group, row.kind) == (group, target.kind)]
-        if not rows:
+        resources = [
+            resource
+            for resource in self._client.resources
+            if (resource.group, resource.kind) == (group, target.kind)
+        ]
+        if not resources:
             raise NoScaleError(f'no matches for kind "{target.kind}" in group "{group}"')
-        row = next((row for row in rows if row.subresource("scale") is not None), None)
-        if row is None:
+        resource = next(
+            (resource for resource in resources if resource.subresource("scale") is not None), None
+        )
+        if resource is None:
             raise NoScaleError("the server could not find the requested resource")
         if not target.name:
             raise NoScaleError("resource name may not be empty")
         namespace = autoscaler.metadata.namespace
-        scale: Scale = await self._client.get_subresource(row, target.name, "scale", namespace=namespace)
-        return row, scale
+        scale: Scale = await self._client.get_subresource(resource, target.name, "scale", namespace=namespace)
+        return resource, scale
 
     async def _update_target_scale(
-        self, look: _AutoscalerStatusBuilder, row: Resource, scale: Scale, wanted: int, why: str
+        self, look: _AutoscalerStatusBuilder, resource: Resource, scale: Scale, wanted: int, why: str
     ) -> HorizontalPodAutoscalerStatus:
         """Updates the target's Scale and returns the new status. Raises ApiError on a conflict."""
         autoscaler, current = look.autoscaler, scale.spec.replicas
@@ -219,7 +225,7 @@ class HorizontalPodAutoscalerController:
         text = f"New size: {wanted}; reason: {why}"
         try:
             await self._client.update_subresource(
-                row, scale.metadata.name, "scale", body, namespace=scale.metadata.namespace
+                resource, scale.metadata.name, "scale", body, namespace=scale.metadata.namespace
             )
         except ApiError as error:
             if is_conflict(error):

@@ -42,13 +42,20 @@ async def get_object_metric(
     if (group, described.kind) == ("", "Namespace"):
         place = f"metrics/{metric.name}"
     else:
-        rows = client.resources
-        row = next((row for row in rows if (row.group, row.kind) == (group, described.kind)), None)
-        if row is None:
+        resources = client.resources
+        resource = next(
+            (
+                resource
+                for resource in resources
+                if (resource.group, resource.kind) == (group, described.kind)
+            ),
+            None,
+        )
+        if resource is None:
             kind = f"{described.kind}.{group}" if group else described.kind
             why = f'no matches for kind "{described.kind}" in group "{group}"'
             raise MetricError(_format_fetch_error("custom", f"unable to map kind {kind} to resource: {why}"))
-        place = f"{row.group_resource}/{described.name}/{metric.name}"
+        place = f"{resource.group_resource}/{described.name}/{metric.name}"
     values = await _query_custom_metrics(
         client, namespace, place, RequestOptions(metric_label_selector=_format_metric_selector(metric))
     )
@@ -60,15 +67,15 @@ async def get_object_metric(
 
 async def get_external_metric(client: TypedClient, namespace: str, metric: MetricIdentifier) -> int:
     """Returns the sum of an external metric's values in milli-units. Raises MetricError."""
-    row = replace(EXTERNAL_METRICS, place=metric.name)
+    resource = replace(EXTERNAL_METRICS, place=metric.name)
     try:
         values = await _list_metric_values(
-            client, row, namespace, RequestOptions(label_selector=_format_metric_selector(metric))
+            client, resource, namespace, RequestOptions(label_selector=_format_metric_selector(metric))
         )
     except ApiError as error:
         why = error.message
         if _is_api_not_served(error):
-            why = f"{NOT_SERVED_MESSAGE} (get {metric.name}.{row.group})"
+            why = f"{NOT_SERVED_MESSAGE} (get {metric.name}.{resource.group})"
         raise MetricError(_format_fetch_error("external", why)) from error
     if not values:
         raise MetricError("no metrics returned from external metrics API")
@@ -79,9 +86,9 @@ async def _query_custom_metrics(
     client: TypedClient, namespace: str, place: str, options: RequestOptions
 ) -> Sequence[Any]:
     """Queries the newest version of the custom metrics API that the server supports. Raises MetricError."""
-    for row in CUSTOM_METRICS:
+    for resource in CUSTOM_METRICS:
         try:
-            return await _list_metric_values(client, replace(row, place=place), namespace, options)
+            return await _list_metric_values(client, replace(resource, place=place), namespace, options)
         except ApiError as error:
             if not _is_api_not_served(error):
                 raise MetricError(_format_fetch_error("custom", error.message)) from error
@@ -89,11 +96,11 @@ async def _query_custom_metrics(
 
 
 async def _list_metric_values(
-    client: TypedClient, row: MetricValues, namespace: str, options: RequestOptions
+    client: TypedClient, resource: MetricValues, namespace: str, options: RequestOptions
 ) -> Sequence[Any]:
     request = Request(
         verb="list",
-        resource=row,
+        resource=resource,
         namespace=namespace,
         options=options,
         service_account=client.service_account,

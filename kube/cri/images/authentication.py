@@ -92,10 +92,10 @@ async def _fetch_token(sender: RegistryHTTPClient, challenge: Challenge, auth: A
         except FAILURES as error:
             raise ImageError(f"unable to read token response: {format_request_error(error)}") from None
     try:
-        answer = msgspec.json.decode(content, type=dict[str, Any])
+        reply = msgspec.json.decode(content, type=dict[str, Any])
     except msgspec.DecodeError as error:
         raise ImageError(f"unable to decode token response: {error}") from None
-    token = answer.get("access_token") or answer.get("token")
+    token = reply.get("access_token") or reply.get("token")
     if not isinstance(token, str) or not token.isprintable():
         raise ImageError("authorization server did not include a token in the response")
     return token

@@ -41,11 +41,11 @@ def query_credential_helper(helper: str, server: str) -> tuple[AuthConfig, ...]:
         why = said or f"exit status {done.returncode}"
         raise KeyringError(f"the credential helper {name} has failed for {server}: {why}")
     try:
-        answer = msgspec.json.decode(said, type=_HelperResponse)
+        response = msgspec.json.decode(said, type=_HelperResponse)
     except msgspec.DecodeError:
         raise KeyringError(f"the credential helper {name} has printed no JSON with a Secret") from None
-    if not answer.secret:
+    if not response.secret:
         return ()
-    if answer.username == _TOKEN_USER:
-        return (AuthConfig(identity_token=answer.secret),)
-    return (AuthConfig(answer.username, answer.secret),)
+    if response.username == _TOKEN_USER:
+        return (AuthConfig(identity_token=response.secret),)
+    return (AuthConfig(response.username, response.secret),)

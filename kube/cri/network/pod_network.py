@@ -15,7 +15,7 @@ from kube.cri.network import bandwidth, host_ports, links, nftables
 _VETH_NAME_PREFIX: Final = "veth"
 _SEPARATOR: Final = "---\n"
 _INIT_AND_LIST_SCRIPT: Final = f"""\
-{links.ROUTING}
+{links.ENABLE_ROUTING_SCRIPT}
 {" ".join(links.LIST_VETH_LINKS_COMMAND)}
 printf -- '{_SEPARATOR}'
 ls /run/netns

@@ -58,7 +58,7 @@ class OciRuntime:
         images: RootFileSystems,
         network: PodNetwork,
         clock: Clock,
-        chance: SeededRandom,
+        rng: SeededRandom,
         *,
         name: str = "oci",
         make_containers: Callable[..., ContainerManager] = ContainerManager,
@@ -68,7 +68,7 @@ class OciRuntime:
         self.machine = machine
         self._network = network
         self._clock = clock
-        self._rng = chance
+        self._rng = rng
         bundles, self._folder = (machine.folder.absolute() / name for name in ("containers", "sandboxes"))
         engines = {
             name: OciRuntimeCli(machine, path, bundles)

@@ -217,11 +217,11 @@ class HostProgramRunner:
         access = self._access()
         if access is None:
             return {}
-        url, authority = access
+        url, ca = access
         host, _, port = url.rpartition("//")[2].rpartition(":")
         token = folders.get(launcher.ACCOUNT_PATH)
         user = {} if token is None else {"tokenFile": f"{token}/token"}
-        cluster = {"server": url, "certificate-authority-data": b64encode(authority).decode()}
+        cluster = {"server": url, "certificate-authority-data": b64encode(ca).decode()}
         context = {"cluster": "pod", "user": "pod", "namespace": pod.namespace}
         config = {
             "apiVersion": "v1",

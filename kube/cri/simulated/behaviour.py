@@ -173,7 +173,7 @@ def resolve_behaviour(
     container: str,
     attempt: int,
     default: ContainerRunBehaviour,
-    chance: random.Random,
+    rng: random.Random,
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
@@ -182,12 +182,12 @@ def resolve_behaviour(
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default
-    chance = _get_seeded_rng(annotations, chance, who, container, attempt)
+    rng = _get_seeded_rng(annotations, rng, who, container, attempt)
     changes: dict[str, object] = {}
     for key, (field, kind) in KEYS.items():
         found = _find_annotation(annotations, key, container)
         if found is not None:
-            changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, chance)
+            changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, rng)
     return msgspec.structs.replace(default, **changes)
 
 
@@ -220,7 +220,7 @@ def has_pull_annotations(annotations: Mapping[str, str]) -> bool:
     return f"{PREFIX}{_PULL_DELAY}" in annotations or f"{PREFIX}{_PULL_FAILURES}" in annotations
 
 
-def resolve_pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
+def resolve_pull_behaviour(annotations: Mapping[str, str], rng: random.Random) -> PullBehaviour:
     """Returns the image pull behaviour that the annotations specify. Raises BehaviourError."""
     if not has_pull_annotations(annotations):
         return _IMAGE_ALREADY_PRESENT
@@ -228,19 +228,19 @@ def resolve_pull_behaviour(annotations: Mapping[str, str], chance: random.Random
     failures = annotations.get(f"{PREFIX}{_PULL_FAILURES}")
     seconds, times = 0.0, 0.0
     if delay is not None:
-        drawn_by = _get_seeded_rng(annotations, chance, _PULL_DELAY)
+        drawn_by = _get_seeded_rng(annotations, rng, _PULL_DELAY)
         seconds = DURATION.pick(_parse_annotation(f"{PREFIX}{_PULL_DELAY}", delay, DURATION), 0, drawn_by)
     if failures is not None:
         times = _parse_annotation(f"{PREFIX}{_PULL_FAILURES}", failures, COUNT)
     return PullBehaviour(delay=seconds, failures=times, absent=True)
 
 
-def _get_seeded_rng(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
+def _get_seeded_rng(annotations: Mapping[str, str], rng: random.Random, *what: object) -> random.Random:
     """Returns a random generator that is seeded with ``what`` and the ``seed`` annotation. If the annotation
-    is missing, returns ``chance`` instead.
+    is missing, returns ``rng`` instead.
     """
     seed = annotations.get(f"{PREFIX}{SEED}")
-    return chance if seed is None else random.Random(f"{seed} {what}")  # deterministic for a given seed
+    return rng if seed is None else random.Random(f"{seed} {what}")  # deterministic for a given seed
 
 
 def probes_may_fail_later(annotations: Mapping[str, str]) -> bool:

@@ -121,9 +121,9 @@ class Weighted(Distribution, frozen=True):
         return f"weighted({', '.join([f'{value}: {weight}' for value, weight in self.weights.items()])})"
 
 
-def draw_if_distribution(value: Any, chance: random.Random) -> Any:
+def draw_if_distribution(value: Any, rng: random.Random) -> Any:
     """Draws from ``value`` if it is a distribution, and otherwise returns it unchanged."""
-    return value.draw(chance) if isinstance(value, Distribution) else value
+    return value.draw(rng) if isinstance(value, Distribution) else value
 
 
 def _require_valid_parameters(valid: bool) -> None:

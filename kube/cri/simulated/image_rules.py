@@ -50,12 +50,10 @@ def find_image_script(rules: Sequence[ImageScript], image: str) -> ImageScript |
     return next((rule for rule in rules if any(matches_wildcard(rule.image, name) for name in names)), None)
 
 
-def find_pull_behaviour(
-    rules: Sequence[ImageScript], image: str, chance: random.Random
-) -> PullBehaviour | None:
+def find_pull_behaviour(rules: Sequence[ImageScript], image: str, rng: random.Random) -> PullBehaviour | None:
     """Returns the pull behaviour from the first rule that matches the image, or None if no rule matches."""
     rule = find_image_script(rules, image)
     if rule is None:
         return None
-    delay, failures = draw_if_distribution(rule.pull_time, chance), 0.0 if rule.exists else inf
+    delay, failures = draw_if_distribution(rule.pull_time, rng), 0.0 if rule.exists else inf
     return PullBehaviour(delay=delay, failures=failures, absent=bool(delay or failures))

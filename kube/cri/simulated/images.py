@@ -32,9 +32,9 @@ as if it were garbage collected.
 class SimulatedImages:
     """Implements ImageService."""
 
-    def __init__(self, clock: Clock, chance: SeededRandom, rules: Sequence[ImageScript] = ()) -> None:
+    def __init__(self, clock: Clock, rng: SeededRandom, rules: Sequence[ImageScript] = ()) -> None:
         self._clock = clock
-        self._rng = chance
+        self._rng = rng
         self._rules = rules
         self._pulls: LruCache[str, int] = LruCache(MAX_IMAGES)
         """Maps each image to its number of failed pulls, or to -1 after a successful pull."""

@@ -70,12 +70,12 @@ class SimulatedRuntime:
     supports_recursive_read_only = True
 
     def __init__(
-        self, clock: Clock, after: After, chance: SeededRandom, programs: "HostProgramRunner | None" = None
+        self, clock: Clock, after: After, rng: SeededRandom, programs: "HostProgramRunner | None" = None
     ) -> None:
         """``programs`` runs host programs for the images that match its rules."""
         self._programs = programs
         self._clock = clock
-        self._rng = chance
+        self._rng = rng
         self._processes = SimulatedProcesses(clock, after)
         self._pods: dict[str, SimulatedPod] = {}
         self._containers: dict[str, SimulatedContainer] = {}

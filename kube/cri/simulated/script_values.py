@@ -33,8 +33,8 @@ class ScriptValueType(Struct, frozen=True):
             raise ValueError(f'"{shown}" is not {self.allowed}') from None
 
 
-def _pick_value_for_attempt(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
-    return draw_if_distribution(steps[min(attempt, len(steps) - 1)], chance)
+def _pick_value_for_attempt(steps: tuple[Any, ...], attempt: int, rng: random.Random) -> object:
+    return draw_if_distribution(steps[min(attempt, len(steps) - 1)], rng)
 
 
 def _return_value_unchanged(value: object, _: int, __: random.Random) -> object:

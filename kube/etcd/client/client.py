@@ -267,10 +267,10 @@ class EtcdClient:
             return await self._read_revision()
         if self._shared is None:
             self._shared = asyncio.get_running_loop().create_future()
-        answer = await asyncio.shield(self._shared)
-        if isinstance(answer, StoreError):
-            raise answer
-        return answer
+        response = await asyncio.shield(self._shared)
+        if isinstance(response, StoreError):
+            raise response
+        return response
 
     async def _read_revision(self) -> int:
         self._reads += 1
@@ -285,13 +285,13 @@ class EtcdClient:
         return revision
 
     async def _read_revision_for_waiters(self, shared: "asyncio.Future[int | StoreError]") -> None:
-        answer: int | StoreError = StoppedError()
+        response: int | StoreError = StoppedError()
         try:
-            answer = await self._read_revision()
+            response = await self._read_revision()
         except StoreError as error:
-            answer = error
+            response = error
         finally:
-            shared.set_result(answer)
+            shared.set_result(response)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()

@@ -132,9 +132,9 @@ async def check_not_bootstrapped(
     request with the old ID.
     """
 
-    def was_started_before(answer: MembersResponse) -> bool:
-        started = any(each.id == new.member and each.name for each in answer.members)
-        return started or new.member in answer.removed
+    def was_started_before(response: MembersResponse) -> bool:
+        started = any(each.id == new.member and each.name for each in response.members)
+        return started or new.member in response.removed
 
     found = await asker.fetch_matching_members(cluster.other_urls, was_started_before)
     if found is not None and was_started_before(found):
@@ -149,11 +149,11 @@ async def join_existing_cluster(
     if not cluster.other_urls:
         raise AddressError("--initial-cluster has no other member that this one could join")
 
-    def find_own_entries(answer: MembersResponse) -> list[MemberInfo]:
-        return [each for each in answer.members if each.peer_urls == cluster.advertised]
+    def find_own_entries(response: MembersResponse) -> list[MemberInfo]:
+        return [each for each in response.members if each.peer_urls == cluster.advertised]
 
     found = await asker.fetch_matching_members(
-        cluster.other_urls, lambda answer: bool(find_own_entries(answer))
+        cluster.other_urls, lambda response: bool(find_own_entries(response))
     )
     if found is None:
         raise BootstrapError(
@@ -197,8 +197,8 @@ async def announce_member_incarnation(
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, PeerConnectionPurpose.MEMBERS, incarnation=incarnation)
     for other in others:
-        answer = await _fetch_members_with_retry(asker, other.peer_urls[0], hello, clock, waiting)
-        if answer.known != incarnation:
+        response = await _fetch_members_with_retry(asker, other.peer_urls[0], hello, clock, waiting)
+        if response.known != incarnation:
             raise BootstrapError(
                 f"member {name} ({new.member:x}) was started before, and the data that it kept in memory is "
                 "lost: stop all members and start them again, or give each a --data-dir"

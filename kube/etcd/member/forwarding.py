@@ -83,23 +83,23 @@ class ProposalForwarder:
             proposal.term = term  # once sent, the leader may commit it in this term
         self._batches[self._number] = _ProposalBatch(leader, term, proposals)
 
-    def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
+    def handle_response(self, response: Forwarded, applied_index: int, applied_term: int) -> None:
         """Handles the leader's response to a batch. ``applied_index`` and ``applied_term`` describe this
         member's last applied entry.
         """
-        batch = self._batches.get(answer.number)
-        if batch is None or batch.leader != answer.from_:
+        batch = self._batches.get(response.number)
+        if batch is None or batch.leader != response.from_:
             return
-        del self._batches[answer.number]
+        del self._batches[response.number]
         waiting = [proposal for proposal in batch.proposals if not proposal.future.done()]
-        if answer.error is not None:
-            error = deserialize_error(answer.error)
+        if response.error is not None:
+            error = deserialize_error(response.error)
             for proposal in waiting:
                 proposal.set_result(error)
-        elif not answer.first:
+        elif not response.first:
             self._retry_lost_proposals(waiting)
         else:
-            self._record_log_indexes(batch, answer.first, applied_index, applied_term)
+            self._record_log_indexes(batch, response.first, applied_index, applied_term)
 
     def _record_log_indexes(
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int

@@ -38,14 +38,14 @@ class PeerRequestClient:
         finally:
             del self._waiting[number]
 
-    def handle_response(self, answer: Answer) -> None:
-        leader, future = self._waiting.get(answer.number, (0, None))
-        if future is None or future.done() or leader != answer.from_:
+    def handle_response(self, response: Answer) -> None:
+        leader, future = self._waiting.get(response.number, (0, None))
+        if future is None or future.done() or leader != response.from_:
             return
-        if answer.error is None:
-            future.set_result(answer.value)
+        if response.error is None:
+            future.set_result(response.value)
         else:
-            future.set_exception(deserialize_error(answer.error))
+            future.set_exception(deserialize_error(response.error))
 
     def on_peer_disconnected(self, peer: int) -> None:
         self._fail_pending(RequestTimeoutError, peer)

@@ -303,20 +303,20 @@ class StandaloneFrontend(StoreFrontend):
         """Queues proposals to be retried on the next leader change or periodic check."""
         self._unsent.extend(proposals)
 
-    def _handle_forward_response(self, answer: Forwarded) -> None:
+    def _handle_forward_response(self, response: Forwarded) -> None:
         member = self._member
-        self._forwarding.handle_response(answer, member.applied_index, member.applied_term)
+        self._forwarding.handle_response(response, member.applied_index, member.applied_term)
 
     def _handle_forward(self, forward: Forward) -> None:
         """Handles a batch of proposals from a follower. The response is sent immediately, so that it arrives
         before the new log entries.
         """
         if self._has_disk_space(forward.items):
-            answer = handle_forwarded_batch(self._member.node, forward)
+            response = handle_forwarded_batch(self._member.node, forward)
         else:
             refusal = serialize_error(NoSpaceError())
-            answer = Forwarded(forward.from_, self.id, forward.number, 0, refusal)
-        self._network.send_message(answer)
+            response = Forwarded(forward.from_, self.id, forward.number, 0, refusal)
+        self._network.send_message(response)
 
     def _has_disk_space(self, items: Sequence[tuple[object, int]]) -> bool:
         """Returns whether the disk has room for the requests. When it is nearly full, the remaining space is
@@ -469,10 +469,10 @@ class StandaloneFrontend(StoreFrontend):
             if peer.id != self.id:
                 try:
                     ask = HashAt(own.revision, own.compact_revision)
-                    answer = await self._questions.request(peer.id, ask, HASH_TIMEOUT)
+                    response = await self._questions.request(peer.id, ask, HASH_TIMEOUT)
                 except StoreError:
                     continue
-                hashes[peer.id] = HashKV(int(answer or 0), own.revision, own.compact_revision)
+                hashes[peer.id] = HashKV(int(response or 0), own.revision, own.compact_revision)
         corrupt = find_divergent_members(hashes)
         for each in corrupt:
             await self.activate_alarm(Alarm(each, AlarmType.CORRUPT))

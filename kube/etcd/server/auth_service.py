@@ -40,15 +40,15 @@ class AuthService(GrpcService):
     name = "etcdserverpb.Auth"
 
     def get_rpc_handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
-        answer = _ERROR_STATUS_BY_METHOD.get(method)
+        response = _ERROR_STATUS_BY_METHOD.get(method)
         return (
             super().get_rpc_handler(method)
-            if answer is None
-            else partial(self.raise_canned_rpc_error, answer)
+            if response is None
+            else partial(self.raise_canned_rpc_error, response)
         )
 
-    async def raise_canned_rpc_error(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
-        raise RpcError(*answer)
+    async def raise_canned_rpc_error(self, response: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
+        raise RpcError(*response)
 
     async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature
         return messages.AuthStatusResponse(header=await self.current_header(), enabled=False, authRevision=1)

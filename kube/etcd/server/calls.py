@@ -309,8 +309,8 @@ class UnaryCall(_BaseGrpcCall):
                 raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
             if dispatcher.admission.needs_leadership_check(self.head):
                 await dispatcher.admission.check(self.head, endpoint, request)
-            answer = await endpoint.function(request)
-            response = answer if type(answer) is bytes else answer.SerializeToString()
+            reply = await endpoint.function(request)
+            response = reply if type(reply) is bytes else reply.SerializeToString()
         except Exception as error:  # noqa: BLE001  # every error becomes a status; unexpected ones are logged
             self.fail(*dispatcher.error_to_status(error, endpoint.path))
             return

@@ -53,11 +53,11 @@ class LockWaiterQueue:
         key = self.prefix + b"%x" % lease
         is_new = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, 0)
         result = await self._store.txn(Txn((is_new,), (Put(key, value, lease),), (Range(key),)))
-        answer = result.responses[0]
-        if isinstance(answer, PutResult):
+        response = result.responses[0]
+        if isinstance(response, PutResult):
             return KeyValue(key, value, result.revision, result.revision, 1, lease)
-        assert isinstance(answer, RangeResult)
-        return answer.kvs[0]
+        assert isinstance(response, RangeResult)
+        return response.kvs[0]
 
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0

@@ -30,14 +30,14 @@ class GrpcService:
 
     def endpoints(self) -> dict[str, GrpcMethod]:
         return {
-            row.path: GrpcMethod(
-                row.path,
-                row.request,
-                self.get_rpc_handler(row.name),
-                is_streaming=row.streams_requests or row.streams_responses,
+            method.path: GrpcMethod(
+                method.path,
+                method.request,
+                self.get_rpc_handler(method.name),
+                is_streaming=method.streams_requests or method.streams_responses,
             )
-            for row in methods_by_path().values()
-            if row.service == self.name
+            for method in methods_by_path().values()
+            if method.service == self.name
         }
 
     def header(self, revision: int) -> messages.ResponseHeader:

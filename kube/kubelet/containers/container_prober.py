@@ -23,8 +23,8 @@ class ContainerProber:
             return await run_network_probe(probe, pod_ip, self._streams.dial)
         seconds = probe.timeout_seconds or 1
         try:
-            answer = await self._runtime.exec_sync(container_id, probe.exec.command, seconds)
+            response = await self._runtime.exec_sync(container_id, probe.exec.command, seconds)
         except ExecTimeoutError:
             words = " ".join(probe.exec.command)
             return False, f'command timed out: "{words}" timed out after {seconds}s'
-        return answer.exit_code == 0, (answer.stdout + answer.stderr).decode(errors="replace")
+        return response.exit_code == 0, (response.stdout + response.stderr).decode(errors="replace")

@@ -40,12 +40,12 @@ class HandlerRunner:
             command = handler.exec.command
             what = f"Exec lifecycle hook ([{' '.join(command)}]) {who}"
             try:
-                answer = await self._runtime.exec_sync(container_id, command, 0)
+                response = await self._runtime.exec_sync(container_id, command, 0)
             except RuntimeServiceError as error:
                 return f'{what} - error: {error}, message: ""'
-            if answer.exit_code:
-                output = (answer.stdout + answer.stderr).decode(errors="replace")
-                errors = answer.stderr.decode(errors="replace")
-                why = f"command '{' '.join(command)}' exited with {answer.exit_code}: {errors}"
+            if response.exit_code:
+                output = (response.stdout + response.stderr).decode(errors="replace")
+                errors = response.stderr.decode(errors="replace")
+                why = f"command '{' '.join(command)}' exited with {response.exit_code}: {errors}"
                 return f'{what} - error: {why}, message: "{output}"'
         return ""

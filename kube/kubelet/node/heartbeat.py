@@ -54,16 +54,16 @@ class NodeHeartbeat:
         state: NodeState,
         client: TypedClient,
         host: Host,
-        chance: SeededRandom,
+        rng: SeededRandom,
         changed: Callable[[], None],
     ) -> None:
         self._state = state
         self._client = client
         self._host = host
-        self._rng = chance
+        self._rng = rng
         self._changed = changed
         self._watch = ObjectWatch(
-            client, Node, state.config.node_name, self._on_node_event, host=host, chance=chance
+            client, Node, state.config.node_name, self._on_node_event, host=host, chance=rng
         )
         self._lease: Lease | None = None
         self._timers = host.timers

@@ -76,13 +76,13 @@ class PodDependencyWatcher:
         client: TypedClient,
         reader: ReferencedObjectReader,
         host: Host,
-        chance: SeededRandom,
+        rng: SeededRandom,
         changed: Callable[[str], None],
     ) -> None:
         self.reader = reader
         self._client = client
         self._host = host
-        self._rng = chance
+        self._rng = rng
         self._on_change = changed
         self._waits: dict[Key, _PodsWaitingForObject] = {}
 

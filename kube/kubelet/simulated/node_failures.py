@@ -87,15 +87,15 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
         wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels
         return matches_wildcard(self.node, name) and wanted.items() <= labels.items()
 
-    def times(self, chance: random.Random) -> Iterator[tuple[float, float]]:
+    def times(self, rng: random.Random) -> Iterator[tuple[float, float]]:
         """Yields the (start, end) of each failure of one node. The intervals don't overlap, and the sequence
         may be infinite.
         """
-        begin: float = draw_if_distribution(self.every if self.at is None else self.at, chance)
+        begin: float = draw_if_distribution(self.every if self.at is None else self.at, rng)
         while begin < inf:
-            end = begin + draw_if_distribution(self.duration, chance)
-            if chance.random() < self.probability:
+            end = begin + draw_if_distribution(self.duration, rng)
+            if rng.random() < self.probability:
                 yield begin, end
             if self.every is None:
                 return
-            begin = max(begin + max(draw_if_distribution(self.every, chance), MIN_FAILURE_INTERVAL), end)
+            begin = max(begin + max(draw_if_distribution(self.every, rng), MIN_FAILURE_INTERVAL), end)

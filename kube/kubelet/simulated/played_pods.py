@@ -47,10 +47,10 @@ class KwokPodRuntime(SimulatedRuntime):
     """A runtime for pods driven by KWOK Stages. A container ID consists of the pod UID and the container name."""
 
     def __init__(
-        self, clock: Clock, after: After, chance: SeededRandom, pods: Callable[[], Iterable[Pod]]
+        self, clock: Clock, after: After, rng: SeededRandom, pods: Callable[[], Iterable[Pod]]
     ) -> None:
         """``pods`` returns the pods on the node."""
-        super().__init__(clock, after, chance)
+        super().__init__(clock, after, rng)
         self._list_node_pods = pods
 
     def pods(self) -> Iterable[Pod]:
@@ -177,14 +177,14 @@ def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus
     variables = tuple((each.name, each.value) for each in container.env)
     command = (*container.command, *container.args)
     default = default_behaviour(kind, pod.spec.restart_policy, command, variables)
-    chance = random.Random(status.id)
+    rng = random.Random(status.id)
     try:
         return resolve_behaviour(
             pod.metadata.annotations,
             container.name,
             status.attempt,
             default,
-            chance,
+            rng,
             who=pod.metadata.name,
         )
     except BehaviourError as error:

@@ -38,7 +38,7 @@ class Libnftables:
         return (message or b"unknown error") if failed else b""
 
 
-def main(requests: BinaryIO, answers: BinaryIO) -> None:
+def main(requests: BinaryIO, responses: BinaryIO) -> None:
     try:
         nftables = Libnftables()
     except OSError as error:
@@ -46,8 +46,8 @@ def main(requests: BinaryIO, answers: BinaryIO) -> None:
     while len(header := requests.read(4)) == 4:
         script = requests.read(struct.unpack("!I", header)[0])
         message = nftables.run(script)
-        answers.write(struct.pack("!I", len(message)) + message)
-        answers.flush()
+        responses.write(struct.pack("!I", len(message)) + message)
+        responses.flush()
 
 
 if __name__ == "__main__":

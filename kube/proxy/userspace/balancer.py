@@ -47,9 +47,9 @@ def build_frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict
 class EndpointBalancer:
     """Chooses endpoints for the clients of one virtual server."""
 
-    def __init__(self, chance: random.Random, limit: int = MAX_AFFINITY_CLIENTS) -> None:
+    def __init__(self, rng: random.Random, limit: int = MAX_AFFINITY_CLIENTS) -> None:
         self.affinity_seconds = 0
-        self._rng = chance
+        self._rng = rng
         self._clients: LruCache[str, tuple[Address, float]] = LruCache(limit, limit * _ADDRESS_BYTES)
         """Maps each client to its endpoint and the time it was last chosen."""
 

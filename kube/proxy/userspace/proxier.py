@@ -27,9 +27,9 @@ _LOG: Final = get_logger(__name__)
 class _VirtualServerState:
     """A virtual server's listeners and load balancing state."""
 
-    def __init__(self, chance: random.Random) -> None:
+    def __init__(self, rng: random.Random) -> None:
         self.virtual: VirtualServer | None = None
-        self.balancer = EndpointBalancer(chance)
+        self.balancer = EndpointBalancer(rng)
         self.frontends: dict[ListenAddress, Frontend] = {}
         self.listeners: dict[ListenAddress, TcpListener | UdpListener] = {}
 
@@ -37,10 +37,10 @@ class _VirtualServerState:
 class UserspaceProxier:
     """The userspace proxier. If an address can't be bound, the error is logged and the other addresses still work."""
 
-    def __init__(self, network: NodeNetworkNamespace, clock: Clock, chance: random.Random) -> None:
+    def __init__(self, network: NodeNetworkNamespace, clock: Clock, rng: random.Random) -> None:
         self._network = network
         self._clock = clock
-        self._rng = chance
+        self._rng = rng
         self._tasks = TaskOwner(
             "userspace proxy", on_error=lambda _, error: _LOG.error("a connection failed", exc_info=error)
         )

@@ -22,12 +22,12 @@ def build_allocation_result(
     requests: Sequence[Sequence[ResolvedRequest]],
     devices: Sequence[ChosenDevice],
     node: str,
-    chance: Random,
+    rng: Random,
 ) -> AllocationResult:
     """Builds a claim's AllocationResult. Each share of a device gets a random UUID."""
     return AllocationResult(
         devices=DeviceAllocationResult(
-            results=tuple(_build_device_result(each, chance) for each in devices),
+            results=tuple(_build_device_result(each, rng) for each in devices),
             config=tuple(
                 _iter_allocation_configs(claim, _list_requests_with_chosen_devices(requests, devices))
             ),
@@ -36,7 +36,7 @@ def build_allocation_result(
     )
 
 
-def _build_device_result(chosen: ChosenDevice, chance: Random) -> DeviceRequestAllocationResult:
+def _build_device_result(chosen: ChosenDevice, rng: Random) -> DeviceRequestAllocationResult:
     driver, pool, name = chosen.device.id
     device = chosen.device.device
     return DeviceRequestAllocationResult(
@@ -48,7 +48,7 @@ def _build_device_result(chosen: ChosenDevice, chance: Random) -> DeviceRequestA
         tolerations=chosen.request.wanted.tolerations,
         binding_conditions=device.binding_conditions,
         binding_failure_conditions=device.binding_failure_conditions,
-        share_id=str(UUID(int=chance.getrandbits(128), version=4)) if chosen.is_shared else None,
+        share_id=str(UUID(int=rng.getrandbits(128), version=4)) if chosen.is_shared else None,
         consumed_capacity=chosen.capacity,
     )
 

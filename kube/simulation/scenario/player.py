@@ -62,7 +62,7 @@ class ScenarioPlayer:
         self,
         cluster: Cluster,
         loaded: LoadedScenario,
-        chance: SeededRandom,
+        rng: SeededRandom,
         measured: ScenarioMeasurements,
         now: Callable[[], float],
     ) -> None:
@@ -71,7 +71,7 @@ class ScenarioPlayer:
         self._cluster = cluster
         self._client = cluster.reader
         self._loaded = loaded
-        self._chance = chance
+        self._rng = rng
         self._now = now
         self._tasks = TaskOwner("scenario")
         self._failures = _ReportingNodeFailureInjector(
@@ -139,9 +139,7 @@ class ScenarioPlayer:
         for workload in scenario.workloads:
             self._tasks.start(self._run_scenario_workload(workload), name=workload.name)
         for node in self._cluster.nodes.values():
-            self._failures.schedule_for_node(
-                node, self._loaded.resolve_node_failures(node.config), self._chance
-            )
+            self._failures.schedule_for_node(node, self._loaded.resolve_node_failures(node.config), self._rng)
         if scenario.steps:
             self._tasks.start(self._run_steps(steps), name="steps")
         if self._loaded.loads:
@@ -157,7 +155,7 @@ class ScenarioPlayer:
                 if (later := _rebase_failure_to_now(each, now))
             ]
             if node is not None:
-                self._failures.schedule_for_node(node, plans, self._chance)
+                self._failures.schedule_for_node(node, plans, self._rng)
 
     def _get_container_usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
         name, ready = self._tracker.get_workload_readiness(pod)
@@ -195,10 +193,10 @@ class ScenarioPlayer:
             await asyncio.sleep(delay)
 
     async def _run_scenario_workload(self, workload: ScenarioWorkload) -> None:
-        loaded, chance = self._loaded, self._chance.fork(f"workload {workload.name}")
+        loaded, rng = self._loaded, self._rng.fork(f"workload {workload.name}")
         objects, number = tuple(filterfalse(_is_crd, loaded.objects[workload.name])), 0
         tasks = loaded.tasks.get(workload.name, ())
-        for task in generate_arrivals(workload.arrivals, tasks, loaded.scenario.duration, chance):
+        for task in generate_arrivals(workload.arrivals, tasks, loaded.scenario.duration, rng):
             await self._sleep_until(task.at)
             for _ in range(task.count):
                 number += 1
@@ -207,10 +205,10 @@ class ScenarioPlayer:
                     if workload.arrivals is None
                     else copy_objects_for_arrival(objects, number, task, loaded.table)
                 )
-                await self._create_objects(workload, made, chance)
+                await self._create_objects(workload, made, rng)
 
     async def _create_objects(
-        self, workload: ScenarioWorkload, objects: tuple[Any, ...], chance: SeededRandom
+        self, workload: ScenarioWorkload, objects: tuple[Any, ...], rng: SeededRandom
     ) -> None:
         created = []
         for obj in objects:
@@ -220,7 +218,7 @@ class ScenarioPlayer:
                 self._records[workload.name].record_rejection(error.message)
         if workload.lifetime is not None and created:
             asyncio.get_running_loop().call_later(
-                draw_if_distribution(workload.lifetime, chance), self._start_deleting_objects, created
+                draw_if_distribution(workload.lifetime, rng), self._start_deleting_objects, created
             )
 
     def _start_deleting_objects(self, objects: list[Any]) -> None:

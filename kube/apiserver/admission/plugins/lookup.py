@@ -89,11 +89,11 @@ class CachedObjectReader:
                 self._memo[""] = found
         return found
 
-    def _memoize(self, key: Any, answer: Any) -> Any:
+    def _memoize(self, key: Any, response: Any) -> Any:
         if len(self._memo) >= _MAX_MEMOIZED:
             self._memo.clear()
-        self._memo[key] = answer
-        return answer
+        self._memo[key] = response
+        return response
 
 
 def forbidden_error(ctx: AdmissionContext, why: object) -> ApiError:

@@ -63,8 +63,8 @@ class OwnerReferencesPermissionEnforcement:
         anything = replace(asked, api_group="*", api_version="*", resource="*", name="*")
         if (await self._authorize_attributes(anything)).decision is Decision.ALLOW:
             return
-        row = self._table.by_api_version(owner.api_version, owner.kind)
-        if row is None:
+        resource = self._table.by_api_version(owner.api_version, owner.kind)
+        if resource is None:
             raise forbidden_error(
                 ctx,
                 "cannot set blockOwnerDeletion in this case because cannot find RESTMapping for APIVersion "
@@ -73,10 +73,10 @@ class OwnerReferencesPermissionEnforcement:
             )
         asked = replace(
             asked,
-            namespace=ctx.namespace if row.namespaced else "",
-            api_group=row.group,
-            api_version=row.version,
-            resource=row.plural,
+            namespace=ctx.namespace if resource.namespaced else "",
+            api_group=resource.group,
+            api_version=resource.version,
+            resource=resource.plural,
             name=owner.name,
         )
         why = "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on"

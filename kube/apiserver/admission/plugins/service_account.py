@@ -67,10 +67,10 @@ class ServiceAccountAdmission:
     resources = PODS
     subresources = MAIN_RESOURCE_ONLY
 
-    def __init__(self, stores: Stores, clock: Clock, chance: SeededRandom) -> None:
+    def __init__(self, stores: Stores, clock: Clock, rng: SeededRandom) -> None:
         self._accounts = CachedObjectReader(stores["", "serviceaccounts"])
         self._clock = clock
-        self._chance = chance
+        self._rng = rng
         self._completed = memoize_recent_calls(self._apply_service_account)
         """Caches the completed pod specs, so that pods from the same template share one spec object. As a
         side effect, the token volumes of these pods have the same random name.
@@ -94,7 +94,7 @@ class ServiceAccountAdmission:
         if not spec.service_account_name:
             changes["service_account_name"] = changes["service_account"] = account.metadata.name
         if _should_automount_token(spec, account):
-            changes |= _token_mount_changes(spec, self._chance)
+            changes |= _token_mount_changes(spec, self._rng)
         if not spec.image_pull_secrets and account.image_pull_secrets:
             changes["image_pull_secrets"] = account.image_pull_secrets
         return replace(spec, **changes) if changes else spec
@@ -107,7 +107,7 @@ class ServiceAccountAdmission:
         attempts = _DEFAULT_ACCOUNT_ATTEMPTS if name == DEFAULT_NAME else 1
         for attempt in range(attempts):
             if attempt:
-                await self._clock.sleep(self._chance.uniform(*_RETRY_DELAY_RANGE))
+                await self._clock.sleep(self._rng.uniform(*_RETRY_DELAY_RANGE))
             found: v1.ServiceAccount | None = await self._accounts.get_live(namespace, name)
             if found is not None:
                 return found
@@ -135,11 +135,11 @@ def _should_automount_token(spec: v1.PodSpec, account: v1.ServiceAccount) -> boo
     return account.automount_service_account_token is not False
 
 
-def _token_mount_changes(spec: v1.PodSpec, chance: SeededRandom) -> dict[str, Any]:
+def _token_mount_changes(spec: v1.PodSpec, rng: SeededRandom) -> dict[str, Any]:
     """Returns the spec changes that mount the token in every container that has no mount at that path."""
     existing = next((volume.name for volume in spec.volumes if volume.name.startswith(VOLUME_PREFIX)), "")
     mount = v1.VolumeMount(
-        name=existing or VOLUME_PREFIX + chance.suffix(), read_only=True, mount_path=MOUNT_PATH
+        name=existing or VOLUME_PREFIX + rng.suffix(), read_only=True, mount_path=MOUNT_PATH
     )
     changes: dict[str, Any] = {}
     for field in ("init_containers", "containers"):

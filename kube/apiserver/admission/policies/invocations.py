@@ -56,8 +56,8 @@ class PolicyInvocationResolver:
         for hook in hooks:
             binding = None
             try:
-                row = await self._matcher.match_resource(hook.constraints, ctx, subject)
-                if row is None:
+                resource = await self._matcher.match_resource(hook.constraints, ctx, subject)
+                if resource is None:
                     continue
                 if hook.policy.spec.param_kind is not None:
                     self._params.resource_for_kind(hook.policy.spec.param_kind)
@@ -75,7 +75,7 @@ class PolicyInvocationResolver:
                 except (ConfigurationError, SelectorError, ApiError) as error:
                     found.append(MisconfiguredPolicy(hook, binding, f"failed to configure binding: {error}"))
                     continue
-                found += (PolicyInvocation(hook, binding, row, each) for each in params)
+                found += (PolicyInvocation(hook, binding, resource, each) for each in params)
         return [
             each
             for each in found

@@ -95,10 +95,10 @@ class Dispatcher:
         errors. The list is None if the match conditions exclude the request.
         """
         mutator: CompiledMutatingPolicy = invocation.hook.compiled
-        row, faults, run = invocation.row, [], choose_expression_runner(asks=mutator.uses_authorizer)
-        schema = request_body_resource(row, ctx.subresource).objects.merge_schema
+        resource, faults, run = invocation.row, [], choose_expression_runner(asks=mutator.uses_authorizer)
+        schema = request_body_resource(resource, ctx.subresource).objects.merge_schema
         for index in range(len(mutator.mutations)):
-            versioned = await self._versions.convert_request(ctx, subject, row)
+            versioned = await self._versions.convert_request(ctx, subject, resource)
             values = {**versioned.cel_variables, "namespaceObject": namespace, "params": invocation.params}
             try:
                 if not index and not await run(partial(mutator.matches, values)):

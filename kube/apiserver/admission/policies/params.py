@@ -23,12 +23,12 @@ class ParamResolver:
 
     def resource_for_kind(self, kind: ParamKind) -> Resource:
         """Returns the resource for a paramKind. Raises ConfigurationError if there is none."""
-        row = self._registry.table.by_api_version(kind.api_version, kind.kind)
-        if row is None:
+        resource = self._registry.table.by_api_version(kind.api_version, kind.kind)
+        if resource is None:
             group, _, version = kind.api_version.rpartition("/")
             text = f"{group}/{version}, Kind={kind.kind}"
             raise ConfigurationError(f"failed to find resource referenced by paramKind: '{text}'")
-        return row
+        return resource
 
     async def find_params(
         self, kind: ParamKind | None, ref: ParamRef | None, namespace: str
@@ -40,17 +40,17 @@ class ParamResolver:
         """
         if kind is None or ref is None:
             return (None,)
-        row = self.resource_for_kind(kind)
-        if not row.namespaced and ref.namespace:
+        resource = self.resource_for_kind(kind)
+        if not resource.namespaced and ref.namespace:
             raise ConfigurationError(
                 "paramRef.namespace must not be provided for a cluster-scoped `paramKind`"
             )
-        where = (ref.namespace or namespace) if row.namespaced else ""
-        if row.namespaced and not where:
+        where = (ref.namespace or namespace) if resource.namespaced else ""
+        if resource.namespaced and not where:
             raise ConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
             )
-        objects = CachedObjectReader(self._registry.find_handlers(row).rest)
+        objects = CachedObjectReader(self._registry.find_handlers(resource).rest)
         if ref.name:
             named = await objects.get(where, ref.name)
             found = [] if named is None else [named]
@@ -59,4 +59,4 @@ class ParamResolver:
             found = [each for each in await objects.list(where) if selector.matches(each.metadata.labels)]
         if not found and ref.parameter_not_found_action == "Deny":
             raise ConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-        return [json.decode(encode(row.objects.convert_to_own_version(each))) for each in found]
+        return [json.decode(encode(resource.objects.convert_to_own_version(each))) for each in found]

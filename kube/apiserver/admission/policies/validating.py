@@ -65,10 +65,10 @@ class Dispatcher:
             if isinstance(each, MisconfiguredPolicy):
                 denials.append((each, Denial(each.why)))
                 continue
-            row = each.row
-            versioned = versions[row.gvr] = versions.get(row.gvr) or await self._versions.convert_request(
-                ctx, subject, row
-            )
+            resource = each.row
+            versioned = versions[resource.gvr] = versions.get(
+                resource.gvr
+            ) or await self._versions.convert_request(ctx, subject, resource)
             values = {**versioned.cel_variables, "namespaceObject": namespace, "params": each.params}
             validator: CompiledValidatingPolicy = each.hook.compiled
             run = choose_expression_runner(asks=validator.uses_authorizer)

@@ -84,7 +84,7 @@ class WebhookCaller:
         seconds = webhook.timeout_seconds or _DEFAULT_TIMEOUT_SECONDS
         body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
         try:
-            answer = await self._client.request(
+            response = await self._client.request(
                 hook.target,
                 "POST",
                 path=f"?timeout={seconds}s",
@@ -99,17 +99,17 @@ class WebhookCaller:
             raise OutgoingRequestError(
                 f"failed to call webhook: {error}", timed_out=error.timed_out
             ) from None
-        if not 200 <= answer.status <= 206:
-            found = error_from_response(answer.status, "POST", answer.headers, answer.body)
+        if not 200 <= response.status <= 206:
+            found = error_from_response(response.status, "POST", response.headers, response.body)
             raise OutgoingRequestError(f"failed to call webhook: {found}")
-        if not answer.body:
-            kind = answer.headers.get("Content-Type", "")
-            why = f"0-length response with status code: {answer.status} and content type: {kind}"
+        if not response.body:
+            kind = response.headers.get("Content-Type", "")
+            why = f"0-length response with status code: {response.status} and content type: {kind}"
             raise OutgoingRequestError(f"failed to call webhook: {why}")
         is_mutating = self._kind == "admit"
         verdict: ReviewResult = await offload(
             partial(
-                reviews.decode_review_response, answer.body, version=version, uid=uid, mutating=is_mutating
+                reviews.decode_review_response, response.body, version=version, uid=uid, mutating=is_mutating
             )
         )
         return verdict

@@ -49,10 +49,10 @@ class Dispatcher:
         calls = get_plugin_call_record(ctx, PLUGIN)
         calls.begin_admission_pass(ctx.object)
         for index, hook in enumerate(self._hooks.get_hooks(configurations)):
-            row = await self._matcher.match_resource(hook.criteria, ctx, subject)
-            if row is None:
+            resource = await self._matcher.match_resource(hook.criteria, ctx, subject)
+            if resource is None:
                 continue
-            versioned = await self._versions.convert_request(ctx, subject, row)
+            versioned = await self._versions.convert_request(ctx, subject, resource)
             if not calls.should_call_plugin(hook.uid) or not await choose_expression_runner(asks=hook.asks)(
                 partial(hook.matches_conditions, versioned)
             ):

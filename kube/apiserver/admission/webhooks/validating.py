@@ -35,11 +35,11 @@ class Dispatcher:
         forms: dict[tuple[str, str, str], VersionedAdmissionRequest] = {}
         chosen: list[tuple[ConfiguredWebhook, VersionedAdmissionRequest]] = []
         for hook in self._hooks.get_hooks(configurations):
-            row = await self._matcher.match_resource(hook.criteria, ctx, subject)
-            if row is not None:
-                versioned = forms[row.gvr] = forms.get(row.gvr) or await self._versions.convert_request(
-                    ctx, subject, row
-                )
+            resource = await self._matcher.match_resource(hook.criteria, ctx, subject)
+            if resource is not None:
+                versioned = forms[resource.gvr] = forms.get(
+                    resource.gvr
+                ) or await self._versions.convert_request(ctx, subject, resource)
                 if await choose_expression_runner(asks=hook.asks)(
                     partial(hook.matches_conditions, versioned)
                 ):

@@ -55,6 +55,6 @@ def reject_non_get_request(method: str, path: str) -> HttpResponse | None:
     route = path.strip("/").partition("/")[0]
     if method == "GET" or route not in ("containerLogs", "logs", "pods", "runningpods"):
         return None
-    answer = text_response(405, "Method Not Allowed")
-    answer.headers += (("Allow", "GET"),)
-    return answer
+    response = text_response(405, "Method Not Allowed")
+    response.headers += (("Allow", "GET"),)
+    return response

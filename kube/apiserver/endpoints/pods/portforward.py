@@ -40,7 +40,7 @@ class PortForwardSession:
         self._protocol = protocol
 
     async def upgrade(
-        self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
+        self, connection: UpgradableConnection, request: HttpRequest, response: HttpUpgrade
     ) -> None:
         async def serve_over_websocket(socket: "web.WebSocketResponse") -> None:
             if self._protocol == SPDY_TUNNEL_PROTOCOL:
@@ -52,7 +52,7 @@ class PortForwardSession:
         await upgrade_and_serve(
             connection,
             request,
-            answer,
+            response,
             self._protocol,
             over_spdy=partial(self._serve_spdy, connection),
             over_websocket=serve_over_websocket,

@@ -55,7 +55,7 @@ class HttpRequestProxy:
         }
         own = f"{target.host}:{target.port}"
         try:
-            answer = await proxy_request_to_backend(
+            response = await proxy_request_to_backend(
                 request,
                 lambda: self._connect(target),
                 f"{quote(path or '/', safe=_URL_SAFE_CHARACTERS)}{mark}{query}",
@@ -66,9 +66,9 @@ class HttpRequestProxy:
         except OSError as error:
             why = format_connection_error(error, own)
             raise service_unavailable(f"error trying to reach service: {why}") from None
-        if isinstance(answer, HttpResponse):
-            await _rewrite_response(answer, LinkRewriter(prefix, (own, request.header("Host"))))
-        return answer
+        if isinstance(response, HttpResponse):
+            await _rewrite_response(response, LinkRewriter(prefix, (own, request.header("Host"))))
+        return response
 
     async def _connect(self, target: ProxyTarget) -> Streams:
         host, port = await self._ports.resolve_port(target.namespace, target.pod, target.port)
@@ -127,26 +127,26 @@ class LinkRewriter:
         return _LINK.sub(lambda link: link[1] + self(link[2].decode("latin-1")).encode("latin-1"), tag[0])
 
 
-async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
+async def _rewrite_response(response: HttpResponse, links: LinkRewriter) -> None:
     """Rewrites the links in a response and removes its CORS headers."""
-    answer.headers = [
+    response.headers = [
         (name, links(value) if name.lower() == "location" else value)
-        for name, value in answer.headers
+        for name, value in response.headers
         if not name.lower().startswith(_CORS)
     ]
-    encoding = next((value for name, value in answer.headers if name.lower() == "content-encoding"), "")
-    redirects = any(name.lower() == "location" for name, _ in answer.headers)
+    encoding = next((value for name, value in response.headers if name.lower() == "content-encoding"), "")
+    redirects = any(name.lower() == "location" for name, _ in response.headers)
     if (
         redirects
-        or answer.content_type.partition(";")[0].strip() != "text/html"
+        or response.content_type.partition(";")[0].strip() != "text/html"
         or encoding not in ("", "gzip")
     ):
         return
-    if isinstance(answer.body, AsyncGenerator):
-        answer.body = await _read_page_if_small(answer.body)
-    if not isinstance(answer.body, bytes) or not answer.body:
+    if isinstance(response.body, AsyncGenerator):
+        response.body = await _read_page_if_small(response.body)
+    if not isinstance(response.body, bytes) or not response.body:
         return
-    page = answer.body
+    page = response.body
     if encoding:
         unpacker = zlib.decompressobj(31)
         try:
@@ -155,8 +155,8 @@ async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
             return
         if unpacker.unconsumed_tail:
             return
-        answer.headers = [field for field in answer.headers if field[0].lower() != "content-encoding"]
-    answer.body = await links.rewrite_page(page)
+        response.headers = [field for field in response.headers if field[0].lower() != "content-encoding"]
+    response.body = await links.rewrite_page(page)
 
 
 async def _read_page_if_small(

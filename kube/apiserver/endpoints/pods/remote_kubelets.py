@@ -74,20 +74,24 @@ class RemoteKubelets:
         plain.mark_body_complete()
         with request.cancel_on_disconnect():
             insecure = options.insecure_skip_tls_verify_backend
-            answer = await self._forward(
+            response = await self._forward(
                 plain, found.node, path, lambda url, why: ApiError(500, "", f'Get "{url}": {why}'), insecure
             )
-        assert isinstance(answer, HttpResponse)
-        body = answer.body if isinstance(answer.body, AsyncGenerator) else _single_chunk_stream(answer.body)
-        if answer.status == 200:
+        assert isinstance(response, HttpResponse)
+        body = (
+            response.body
+            if isinstance(response.body, AsyncGenerator)
+            else _single_chunk_stream(response.body)
+        )
+        if response.status == 200:
             return body
         said = b"".join([piece async for piece in body])[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace")
-        if answer.status == 500:
+        if response.status == 500:
             raise internal_error(said)
         raise (
             bad_request(said)
-            if answer.status == 400
-            else generic_server_response(answer.status, "get", server_message=said)
+            if response.status == 400
+            else generic_server_response(response.status, "get", server_message=said)
         )
 
     async def forward_stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:

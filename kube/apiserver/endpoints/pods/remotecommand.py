@@ -83,12 +83,12 @@ class RemoteCommandSession:
         return tuple(name for name, is_used in zip(CHANNELS, flags, strict=True) if is_used)
 
     async def upgrade_connection_and_serve(
-        self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
+        self, connection: UpgradableConnection, request: HttpRequest, response: HttpUpgrade
     ) -> None:
         await upgrade_and_serve(
             connection,
             request,
-            answer,
+            response,
             self._protocol,
             over_spdy=partial(self._serve_spdy, connection),
             over_websocket=partial(self._serve_websocket, connection),

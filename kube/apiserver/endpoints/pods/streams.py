@@ -72,7 +72,7 @@ async def _send_log(
     protocol: str,
     connection: UpgradableConnection,
     request: HttpRequest,
-    answer: HttpUpgrade,
+    response: HttpUpgrade,
 ) -> None:
     """Sends an empty WebSocket message, then one message per log chunk."""
     from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
@@ -91,7 +91,7 @@ async def _send_log(
                     await send_log_chunk(piece)
             await socket.close()
 
-    await accept_websocket(connection, request, answer.headers, serve, protocol=protocol)
+    await accept_websocket(connection, request, response.headers, serve, protocol=protocol)
 
 
 def negotiate_subprotocol(
@@ -123,6 +123,6 @@ def negotiate_subprotocol(
     if not offered:
         return text_response(400, f"unable to upgrade: header {_SPDY_HEADER} does not exist in request")
     why = f"client supports {format_value(offered)}, server accepts {format_value(known)}"
-    answer = text_response(403, f"unable to upgrade: unable to negotiate protocol: {why}")
-    answer.headers += [("X-Accepted-Stream-Protocol-Versions", protocol) for protocol in known]
-    return answer
+    response = text_response(403, f"unable to upgrade: unable to negotiate protocol: {why}")
+    response.headers += [("X-Accepted-Stream-Protocol-Versions", protocol) for protocol in known]
+    return response

@@ -23,14 +23,14 @@ class NumberRange(NamedTuple):
     last: int
     static: int
 
-    def iter_candidates(self, chance: SeededRandom) -> Iterator[int]:
+    def iter_candidates(self, rng: SeededRandom) -> Iterator[int]:
         """Yields all numbers in the order in which to try them. Those set aside for explicit requests come
         last. Each of the two groups starts at a random offset.
         """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
             if size > 0:
-                start = chance.randrange(size)
+                start = rng.randrange(size)
                 yield from range(first + start, first + size)
                 yield from range(first, first + start)
 
@@ -56,9 +56,9 @@ class NumberAllocator:
             self._reserved[number] = now + RESERVATION_TTL_SECONDS
         return is_free
 
-    def reserve_next(self, chance: SeededRandom, now: float) -> int:
+    def reserve_next(self, rng: SeededRandom, now: float) -> int:
         """Reserves a random free number. Raises AllocationError if the range is full."""
-        for number in self.span.iter_candidates(chance):
+        for number in self.span.iter_candidates(rng):
             if self.reserve(number, now):
                 return number
         raise AllocationError(RANGE_FULL_MESSAGE)

@@ -26,7 +26,7 @@ ONCE: Final = TracePodBatch(at=0.0)
 
 
 def generate_arrivals(
-    given: Arrivals | None, tasks: Iterable[TracePodBatch], end: float, chance: SeededRandom
+    given: Arrivals | None, tasks: Iterable[TracePodBatch], end: float, rng: SeededRandom
 ) -> Iterator[TracePodBatch]:
     """Yields the arrivals before ``end`` in time order. ``tasks`` are the rows of the workload's trace, if it
     has one.
@@ -36,10 +36,10 @@ def generate_arrivals(
         return
     end = min(end, inf if given.until is None else given.until)
     if given.poisson is not None:
-        at = given.begin + chance.expovariate(given.poisson)
+        at = given.begin + rng.expovariate(given.poisson)
         while at < end:
             yield TracePodBatch(at=at)
-            at += chance.expovariate(given.poisson)
+            at += rng.expovariate(given.poisson)
     elif given.burst is not None:
         at = given.begin
         while at < end:

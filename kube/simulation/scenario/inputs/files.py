@@ -293,9 +293,11 @@ def _resolve_step_and_expect_targets(loaded: LoadedScenario) -> LoadedScenario:
         raise loaded.build_field_error(place, why)
 
     def is_scalable(obj: Any) -> bool:
-        row = loaded.table.by_api_version(obj.api_version, obj.kind)
+        resource = loaded.table.by_api_version(obj.api_version, obj.kind)
         return (
-            row is not None and row.subresource("scale") is not None and controller_of(obj.metadata) is None
+            resource is not None
+            and resource.subresource("scale") is not None
+            and controller_of(obj.metadata) is None
         )
 
     targets = {}
@@ -337,17 +339,17 @@ def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
             raise loaded.build_field_error(
                 ("load", index), "KWOK's ResourceUsage objects would replace it: leave out one of the two"
             )
-        rows: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
+        resources: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
         if _FILE.search(str(each.cpu)):
             found = _load_trace_csv(
                 loaded, str(each.cpu), ("load", index, "cpu"), trace.parse_cpu_usage_series, 0
             )
-            rows = [(task.at, task.requests["cpu"]) for task in found.tasks]
+            resources = [(task.at, task.requests["cpu"]) for task in found.tasks]
             warnings += found.warnings
         elif not _CPUS.fullmatch(str(each.cpu)):
             why = f"{each.cpu} is neither an amount such as 2, 0.5 or 900m, nor a file such as traffic.csv"
             raise loaded.build_field_error(("load", index, "cpu"), why)
-        loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in rows]
+        loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in resources]
     return _remove_hpas_without_load(replace(loaded, loads=loads, warnings=tuple(warnings)))
 
 

@@ -78,20 +78,25 @@ def register_crd_resources(table: ResourceTable, objects: Iterable[Any]) -> list
     for crd in objects:
         if isinstance(crd, CustomResourceDefinition):
             accepted = replace(crd, status=replace(crd.status, accepted_names=crd.spec.names))
-            for row in iter_served_custom_resources(accepted):
-                if row.gvr not in table and table.by_api_version(row.api_version, row.kind) is None:
-                    table.add(row)
-                    added.append(row)
+            for resource in iter_served_custom_resources(accepted):
+                if (
+                    resource.gvr not in table
+                    and table.by_api_version(resource.api_version, resource.kind) is None
+                ):
+                    table.add(resource)
+                    added.append(resource)
     return added
 
 
-def _decode_stored_objects(keys: Iterable[KeyValue], rows: Iterable[Resource]) -> Iterator[tuple[bytes, Any]]:
+def _decode_stored_objects(
+    keys: Iterable[KeyValue], resources: Iterable[Resource]
+) -> Iterator[tuple[bytes, Any]]:
     """Yields (key, object) for the given resources. Values that can't be decoded are skipped; the cluster
     reports them later.
     """
-    codecs = {row.prefix().encode(): row for row in rows if row.plural != "events"}
+    codecs = {resource.prefix().encode(): resource for resource in resources if resource.plural != "events"}
     for kv in keys:
         parts = kv.key.split(b"/")
-        if row := codecs.get(b"/".join([*parts[:4], b""])) or codecs.get(b"/".join([*parts[:3], b""])):
+        if resource := codecs.get(b"/".join([*parts[:4], b""])) or codecs.get(b"/".join([*parts[:3], b""])):
             with suppress(DecodeError):
-                yield kv.key, Codec(row.objects).decode(kv.value)[0]
+                yield kv.key, Codec(resource.objects).decode(kv.value)[0]

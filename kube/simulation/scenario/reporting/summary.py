@@ -127,19 +127,19 @@ def describe_non_availability_problems(result: Result) -> Iterator[str]:
     """Yields notes on problems other than availability gaps: warnings, problems of other pods, and objects
     that the API server rejected.
     """
-    told = {each.workload or OTHER for each in result.availability if each.gaps}
+    reported = {each.workload or OTHER for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)
     yield from result.warnings
     for each in result.workloads:
-        if each.unready and each.name not in told:
+        if each.unready and each.name not in reported:
             yield (
                 f"{each.name}: {pluralize(each.unready, 'pod')} not ready for up to {format_duration(each.longest_unready)}, "
                 f"{format_duration(each.unready_seconds)} in total; {format_number(each.still_unready)} still not ready in the end"
             )
-        if each.reason and not (each.name in told and each.reason in causes):
+        if each.reason and not (each.name in reported and each.reason in causes):
             verb = "waits" if each.waiting == 1 else "wait"
             yield f"{each.name}: {pluralize(each.waiting, 'pod')} {verb}: {each.reason}"
-        if each.stuck and each.name not in told:
+        if each.stuck and each.name not in reported:
             yield f"{each.name}: {pluralize(each.stuck, 'pod')} with a node can't run: {each.obstacle}"
         if each.refused:
             yield f"{each.name}: the API server rejected {pluralize(each.refused, 'object')}: {each.refusal}"
