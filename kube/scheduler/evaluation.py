@@ -147,8 +147,10 @@ class NodeFilterScoreResults:
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes. It is None if a node's score depends on which other nodes are
-        feasible. While it is set, filters that count pods across nodes run only on the chosen node.
+        """Tracks the highest-scoring nodes, or is None if a node's score depends on which other nodes are
+        feasible.
+
+        With this tracker, filters that count pods across nodes are run only on the node that it picks.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
@@ -170,7 +172,7 @@ class NodeFilterScoreResults:
 
     def _compute_total_scores(self) -> None:
         feasible = self._feasible
-        fitting = np.count_nonzero(feasible)  # five times as fast as any() or all()
+        fitting = np.count_nonzero(feasible)  # count_nonzero() is five times as fast as any() or all()
         if not fitting:
             self._total: Ints = np.full(len(feasible), REJECTED_NODE_SCORE, np.int64)
             return
@@ -243,8 +245,9 @@ class NodeFilterScoreResults:
 
     def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
         """Re-evaluates the node at index ``row``. Returns whether the total scores of all nodes must be
-        recomputed. ``reaches_far`` is true if the caller is going to rerun the cross-node plugins on all
-        nodes.
+        recomputed.
+
+        Pass ``reaches_far`` if the plugins that count pods across nodes will be rerun on all nodes anyway.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

@@ -149,8 +149,8 @@ class EventHandlers:
                 self._queue.requeue_pods_for_event(event, old, new, now)
 
     def _on_unassigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
-        """Queues an unassigned pod, unless it is already in the scheduler cache. In that case the pod is
-        being bound, or the event is stale.
+        """Queues a pod that has no node. A pod that is already in the scheduler cache is not queued: either
+        it is being bound, or the event is stale.
         """
         uid = new.metadata.uid
         if new.metadata.deletion_timestamp is not None:
@@ -202,7 +202,7 @@ class EventHandlers:
             self._requeue_pods_blocked_by_pod(pod, now)
 
     def _requeue_pods_blocked_by_pod(self, pod: Pod, now: float) -> None:
-        """Requeues pods of equal or lower priority, because the resources reserved for this pod are free again."""
+        """Requeues the pods of equal or lower priority. They may fit now that no resources are reserved for ``pod``."""
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
         def could_be_blocked_by_pod(other: Pod) -> bool:

@@ -154,7 +154,7 @@ class GangSchedulingCycle:
             tried = self._try_schedule_gang_members(waiting)
             self._nominations.apply_nominations_visible_to_pod(
                 pod
-            )  # the attempt may have removed nominations from the cache
+            )  # trying the pods may have removed nominated pods from the cache
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -175,8 +175,8 @@ class GangSchedulingCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # plugins may come from other programs
-        # Restore the earlier nominations, so that the failure handling sees them and clears
-        # nominatedNodeName.
+        # Preemption failed, so restore the pods' earlier nominations. The failure handler needs them in order
+        # to clear each pod's nominatedNodeName.
         self._nominate(waiting, held)
         return None
 

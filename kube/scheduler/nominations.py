@@ -39,9 +39,7 @@ class Nominations:
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """The cache holds the nominations of this priority and above. None means that it holds all
-        nominations.
-        """
+        """Only nominated pods with at least this priority are in the scheduler cache. None means no minimum."""
         self._own = ""
         """The UID of the pod whose own nomination is currently excluded from the cache."""
 
@@ -104,9 +102,9 @@ class Nominations:
             self._set_min_counted_priority(max(self._by_priority) + 1)
 
     def _restore_excluded_nomination(self) -> None:
-        """Puts the excluded nomination back into the cache. This is needed because
-        ``_set_min_counted_priority`` assumes that the cache holds either all or none of the nominations of
-        each priority.
+        """Restores the nomination that was hidden while its own pod was being scheduled.
+        ``_set_min_counted_priority`` needs this, because it assumes that all nominations of one priority are
+        added to the cache or removed together.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]

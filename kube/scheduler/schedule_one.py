@@ -65,8 +65,8 @@ def rejection_from_error(error: Exception, framework: Framework) -> RejectionRes
 
 
 def build_chosen_node_rejection(status: Status) -> RejectionResult:
-    """Builds the result for a plugin that rejects the node after it was chosen. As only that node was tried,
-    the message says "0/1 nodes are available".
+    """Builds the result for a pod that a plugin rejects after its node was chosen. The message says "0/1
+    nodes are available", because only that node was tried.
     """
     if not status.is_rejected:
         return RejectionResult(status, status.message, frozenset(), nominated="")

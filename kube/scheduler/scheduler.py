@@ -242,9 +242,10 @@ class Scheduler:
         return failed
 
     def prepare_pod_for_explain(self, pod: Pod) -> Pod:
-        """Lets the plugins request their listers before ``explain`` is called. Returns the pod with API
-        defaults applied, in case it did not come from the API server. Raises LookupError for a pod of another
-        scheduler.
+        """Prepares for ``explain`` by letting the plugins request their listers. Returns the pod with API
+        defaults applied, because it may not come from the API server.
+
+        Raises LookupError for a pod of another scheduler.
         """
         pod = apply_defaults(pod)
         if not pod.metadata.namespace:

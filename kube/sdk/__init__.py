@@ -1,5 +1,5 @@
-"""The public ``Client``. It converts user input for ``kube.client`` and uses ``kube.why`` to explain failed
-waits.
+"""The public ``Client``, which wraps ``kube.client`` and converts user input for it. When a wait fails, it
+asks ``kube.why`` for the reason.
 
 The cluster's own components use ``kube.client.typed`` instead.
 """

@@ -337,8 +337,8 @@ class Client(ObjectClient):
         or anything that selects pods, such as ``"deployment/web"``. As in kubectl, the default is the first
         container.
         """
-        # Reject ``follow`` here. This method is not async, so the error is raised even for ``async for line
-        # in logs(follow=True)``.
+        # This method is deliberately not async, so that ``async for line in logs(follow=True)`` also gets
+        # this error.
         if follow:
             raise TypeError(
                 f"logs returns a single string: to follow it, loop over the lines of follow_logs({pod!r})"

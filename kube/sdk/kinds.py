@@ -53,8 +53,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Discover the built-in API groups last, because the client already knows their kinds unless the
-        # server is newer.
+        # Run discovery for the built-in API groups last. It finds new kinds there only if the server is newer
+        # than this client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)

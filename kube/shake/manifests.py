@@ -103,8 +103,8 @@ async def apply_setup_manifests(
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
         await _create_missing_namespaces(cluster.client, objects, notes)
-        # Apply webhook configurations last. The operator does not serve its webhooks yet, so they would block
-        # the other objects, including the operator's own pod.
+        # Apply webhook configurations last. The operator is not running yet, so calls to its webhooks would
+        # fail and block the other objects, including its own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:

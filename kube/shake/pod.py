@@ -28,8 +28,8 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """The operator's pod in one trial. ``cluster`` returns the trial's cluster, which must be configured with
-    ``rule``.
+    """The operator's pod in one trial. ``cluster`` returns the trial's cluster. That cluster's image rules
+    must include ``self.rule``, which replaces the operator's container with a placeholder.
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
@@ -66,8 +66,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. Containers that run code, as opposed to
-    simulated ones, restart when a cluster snapshot is restored.
+    """Returns whether all containers have restarted and are ready. Restoring a cluster snapshot restarts
+    every container that runs real code.
     """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 

@@ -143,8 +143,10 @@ class ShakeRunner:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports a finding for each RBAC denial in a failed baseline run. Also records that no fault was
-        tried, so that the command fails even if these findings are marked as known.
+        """Reports each RBAC denial in a failed baseline run as a finding.
+
+        Also records that no fault was tried. That makes the command fail even if the user has accepted these
+        findings as known.
         """
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -166,7 +168,7 @@ class ShakeRunner:
                 return False
             try:
                 faults = self._choose_faults()
-            except ShakeSetupError:  # the extended baseline run may still observe the missing writes
+            except ShakeSetupError:  # the operator has changed nothing yet, but may do so in the longer run
                 self._keep_only_extended_baseline((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -418,8 +420,10 @@ class ShakeRunner:
     async def _run_with_lease_retries(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Executes a run and returns (error, recorded run). The caller raises the error if it needed the run
-        to succeed. The run is retried if the operator lost its Lease, which can happen when the host stalls.
+        """Runs the test and returns (error, recorded run). The caller raises the error if the run was
+        required to pass but failed.
+
+        The run is retried if the operator lost its Lease, which can happen when the host stalls.
         """
         for _ in range(_ATTEMPTS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:

@@ -180,8 +180,8 @@ class RequestInterceptor:
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # A write that the test still has in flight counts as a step. The operator may react to that write
-        # before the test gets the response.
+        # Also count a write by the test that is still in flight, because the operator may react to it before
+        # the test gets the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -227,9 +227,8 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # A 403 at this stage comes from admission, which means that RBAC allowed the request. The
-            # exception is a 403 with "not currently held", which comes from RBAC's privilege escalation
-            # check.
+            # RBAC has allowed this request, so a 403 here normally comes from admission. Only "not currently
+            # held" is an RBAC denial: it comes from the privilege escalation check.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
@@ -260,8 +259,8 @@ class RequestInterceptor:
             self._injection.mark_started()
             raise RuleSpec(action="fail", status=500).build_error(call)
         if action == "conflict" and _has_resource_version_precondition(request):
-            # Actually modify the object. After a conflict, the operator may wait for the watch event of the
-            # conflicting write.
+            # Cause a real conflict instead of faking a 409, because the operator may wait for the watch event
+            # of the conflicting write before it retries.
             self._injection.mark_started()
             await bump_resource_version(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":

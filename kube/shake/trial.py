@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # Listening on a port makes the cluster create 50 more objects. So also listen when preparing the
-    # snapshot, or every trial would have to create and compare those objects.
+    # Serving HTTPS makes the cluster create 50 more objects. Listen even while preparing the snapshot that
+    # trials start from, so that they need not create and compare those objects each time.
     if settings.has_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -207,9 +207,10 @@ class FaultInjectionTrial:
         self._checkpoints: list[RecordedRun] = []
 
     async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the trial. All resourceVersions are first shifted by ``number``, so that fields derived from a
-        resourceVersion differ between baseline runs and get ignored. Raises ShakeSetupError if a program
-        can't be started.
+        """Runs the trial. Raises ShakeSetupError if a program can't be started.
+
+        ``number`` dummy writes come first, so that each baseline run gets different resourceVersions. Fields
+        derived from a resourceVersion then vary between those runs and are ignored.
         """
         for _ in range(number):
             await bump_resource_version(
@@ -294,7 +295,7 @@ class FaultInjectionTrial:
                 estimate_pending_timer_seconds(run.objects),
                 slowest_operator_timing([*self._baseline_runs, run]).period,
             )
-            # Wait longer, in case the operator backs off exponentially and its next pause is twice as long.
+            # Wait at least twice the operator's longest pause so far, in case it backs off exponentially.
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.record_baseline_comparison(is_usual=False, timers=timers, period=period)

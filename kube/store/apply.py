@@ -85,8 +85,8 @@ _ABSENT = KeyValue(b"", b"", 0, 0, 0, 0)
 
 
 class _TxnPlan(msgspec.Struct, frozen=True):
-    """The txn branch (success or failure) that the txn's comparisons selected. Nested txns in ``ops`` are
-    replaced by their own plans.
+    """The operations that a transaction will execute, once its comparisons have selected the success or
+    failure branch. Nested transactions appear in ``ops`` as plans too.
     """
 
     succeeded: bool
@@ -216,7 +216,7 @@ class StateMachine:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
-    # ---- txns, which are fully validated before the first write so that a failing txn changes nothing
+    # ---- transactions: each is validated before its first write, so that a failure changes nothing
 
     def _apply_txn(self, txn: Txn) -> TxnResult:
         plan = self._plan_txn(txn)
@@ -248,8 +248,9 @@ class StateMachine:
 
     def _validate_txn_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
         """Validates the puts of a txn. ``deleted`` holds the keys that earlier operations of the txn delete.
-        A put that reuses the value or lease of a deleted key is rejected. (etcd detects this too late and
-        crashes.)
+
+        A put with ``ignore_value`` or ``ignore_lease`` is rejected for such a key. etcd detects this case too
+        late and crashes.
         """
         for op in plan.ops:
             if isinstance(op, Put):

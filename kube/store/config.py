@@ -6,7 +6,7 @@ from msgspec.structs import force_setattr
 from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 
 QUOTA_BYTES = 2 << 30
-"""etcd's default quota. This store keeps all data in memory, so the quota should trigger the NOSPACE alarm
+"""etcd's default storage quota. This store keeps all data in memory, so the quota is meant to stop writes
 before memory runs out.
 """
 

@@ -18,8 +18,8 @@ async def find_corrupt_members(
     """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)``
     if there is no majority.
 
-    The hashes are computed at the newest revision that all members have. Hashing runs in steps of about two
-    milliseconds, with ``pause`` awaited in between. Members with a different compact revision are skipped,
+    Each keyspace is hashed at the newest revision that all members have. ``pause`` is awaited after about
+    every two milliseconds of hashing. Members that were compacted at a different revision are skipped,
     because their hashes are not comparable.
     """
     revision = min((kv.revision for kv in replicas.values()), default=0)

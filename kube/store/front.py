@@ -72,7 +72,7 @@ class ReplicaSlot:
 
     @property
     def term(self) -> int:
-        """The newest Raft term in which this member may have cast a vote or acknowledged a log entry."""
+        """This member's Raft term. For a stopped member, it is the term in its storage."""
         return self.member.raft.term if self.member is not None else self.storage.hard_state.term
 
 
@@ -97,7 +97,9 @@ class StoreFrontend(MemberObserver, ABC):
         self.cluster_id = cluster_id
         self.directory = directory
         self.serving: Member | None = None
-        """The leader, if it runs in this process and has applied an entry of its term."""
+        """The leader, if it runs in this process and is ready to serve. It is ready once it has applied a log
+        entry from its own term.
+        """
         self.measured: Member | None = None
         """The member whose keyspace size is checked against the quota."""
         self.subscriptions = Subscriptions()
@@ -224,7 +226,7 @@ class StoreFrontend(MemberObserver, ABC):
         """Publishes the name and client URLs of this process's members in the member list."""
 
     async def wait_until_ticks_needed(self) -> None:
-        """Waits until the members need Raft ticks. They always need ticks while a request is pending."""
+        """Waits until the members need Raft clock ticks, which they always do while a request is pending."""
 
     def should_advance_raft_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by InProcessFrontend
         """Returns whether a tick should advance this member's election timer."""
@@ -373,7 +375,7 @@ class StoreFrontend(MemberObserver, ABC):
             await room
             wait = (
                 self._capacity_waiters.appendleft
-            )  # another request took the slot, so stay at the front of the queue
+            )  # if another request took the free slot, wait again at the front of the queue
 
     def _wake_capacity_waiter(self) -> None:
         while self._capacity_waiters:

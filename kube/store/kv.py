@@ -46,7 +46,7 @@ class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
     key: bytes
     """The key's name."""
     content: bytes
-    """The value, possibly compressed. ``len`` returns the uncompressed length either way."""
+    """The value, which may be compressed. Even then, ``len(content)`` is the uncompressed length."""
     create_revision: int
     """The revision that created the key."""
     mod_revision: int
@@ -82,7 +82,9 @@ class Event(msgspec.Struct, frozen=True):
     prev_kv: KeyValue | None = None
     """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
-    """The put's ``note``, if writer and watcher share a process and the event is not replayed from history."""
+    """The object that the writer attached to the put. Only watches in the writer's process get it, and not
+    when they replay history.
+    """
 
     @property
     def is_create(self) -> bool:
@@ -319,7 +321,7 @@ class OptimisticResult(msgspec.Struct, frozen=True, gc=False):
     revision: int
     """The store's revision after the request."""
     kv: KeyValue | None = None
-    """After a mismatch, the key's current version, or None if the key does not exist."""
+    """If the mod revision did not match, the key's current version, or None if the key does not exist."""
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, gc=False):

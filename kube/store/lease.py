@@ -33,8 +33,10 @@ class LeaseSnapshot(msgspec.Struct, frozen=True):
 
 
 class Lease(Struct):
-    """``ttl`` is in seconds. ``deadline`` is the expiry time on the leader's monotonic clock, and infinity on
-    followers. ``due`` is when the leader next checks the lease.
+    """A lease with a ``ttl`` in seconds.
+
+    ``deadline`` is its expiry time on the leader's monotonic clock, or infinity on a follower. ``due`` is
+    when the leader next checks whether it has expired.
     """
 
     id: int
@@ -53,11 +55,10 @@ class Lessor:
         self.primary = False
         self._leases: dict[int, Lease] = {}
         self._due: list[tuple[float, int]] = []
-        """A heap of (``due``, lease ID) pairs.
+        """A heap of (time of the next expiry check, lease ID) pairs.
 
-        Renewing a lease does not update the heap. When the outdated entry comes due, the leader pushes a new
-        entry with the current deadline. The entry of a revoked lease is ignored, even if its ID is granted
-        again.
+        Renewing a lease does not update the heap. The check finds that the lease was renewed, and schedules a
+        new check. The entry of a revoked lease is ignored, even if its ID is granted again.
         """
 
     def __len__(self) -> int:

@@ -200,10 +200,10 @@ async def fsync_and_resume_member(member: "Member", syncer: Syncer) -> None:
 
 
 class Member:
-    """A Raft member. ``serving_term`` is 0 unless this member is the leader and has applied an entry of the
-    current term. In that case it is the current term.
+    """A Raft member.
 
-    A serving member's state machine contains every acknowledged write.
+    A leader starts serving once it has applied a log entry from its own term, because it then has every
+    acknowledged write. ``serving_term`` is that term, or 0 if this member is not serving.
     """
 
     def __init__(
@@ -218,7 +218,8 @@ class Member:
         rng: random.Random,
         handlers: Mapping[type, Callable[[Any], object]] | None = None,
     ) -> None:
-        """Restores the state machine from the storage's snapshot. Raft then commits the later entries again.
+        """Restores the state machine from the storage's snapshot. Log entries after the snapshot are applied
+        again as Raft reports them committed.
 
         ``handlers`` maps additional input types to their handler functions.
         """
@@ -246,7 +247,7 @@ class Member:
         self._members = self.machine.members
         self._noticed_term = self.applied_term
         self.pruning = True
-        """Whether ``PruneCompactedBatch`` may find memory to release."""
+        """Whether compacted revisions may still use memory that ``PruneCompactedBatch`` can free."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
         self._handlers: dict[type, Callable[[Any], object]] = {
             Tick: self._handle_tick,
@@ -432,7 +433,7 @@ class Member:
             if not node.advance():
                 break
             if disk is not None and self.applied_index >= end:
-                self.unsettled = True  # yield to other tasks during a large backlog
+                self.unsettled = True  # many entries were applied, so let other tasks run
                 return
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()

@@ -125,11 +125,13 @@ class MemberTable(msgspec.Struct, frozen=True):
     def _with_member_replaced(self, info: MemberInfo) -> "MemberTable":
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
-    # ---- quorum checks for changes; a member that has never started still counts toward the quorum size
+    # ---- quorum checks for membership changes (voters that never started also count toward the cluster size)
 
     def can_add_voter(self) -> bool:
-        """Returns whether the started voters would still form a quorum after a new voter is added. As in
-        etcd, a store with a single started member may always add a second, so that a restored store can grow.
+        """Returns whether the voters that have started would still form a quorum after a new voter is added.
+
+        As in etcd, growing from one voter to two is allowed anyway, so that a store restored from a backup
+        can grow.
         """
         started = sum(bool(each.name) for each in self.voters)
         members = len(self.voters) + 1

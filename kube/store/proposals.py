@@ -20,10 +20,10 @@ from kube.store.requests import Request
 
 
 class PendingProposal(msgspec.Struct, eq=False):
-    """A request waiting to be applied. ``deadline`` is measured in sweeps, the store's periodic checks for
-    timed-out requests.
+    """A request that is waiting to be applied. Only the member ``owner`` may append it to the log, and
+    ``term`` is 0 until then.
 
-    Only the member ``owner`` may accept the proposal. ``term`` is 0 until the proposal is accepted.
+    ``deadline`` is not a time, but a count of the store's periodic timeout checks.
     """
 
     request: Request | ConfChange

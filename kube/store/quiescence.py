@@ -12,9 +12,7 @@ from collections.abc import Callable
 from kube.base.clock import Cancellable, TimerSource
 
 _RESOLUTION = 0.001
-"""A timer may fire up to this many seconds early. It then counts as due, because rescheduling it would cause
-a busy loop.
-"""
+"""A timer that fires up to this many seconds early is treated as due. Rescheduling it would cause a busy loop."""
 
 
 class IdleTickPauser:
@@ -41,8 +39,8 @@ class IdleTickPauser:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Reports a new request. Raft ticks do not resume right away, because most requests finish within one
-        tick interval.
+        """Reports a new request. Raft ticks resume only if they are still needed after one tick interval,
+        because most requests finish sooner.
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True

@@ -26,16 +26,17 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""The value of Raft's ``Config.thrifty``. A follower that is not needed for a quorum may lag by this many
-entries. Any follower may also lag by this many entries in applying the log.
+"""How many log entries a follower may lag behind the leader (Raft's ``Config.thrifty``). Any follower may lag
+in applying entries. One that is not needed for a quorum may also lag in receiving them.
 
-The lag is safe because all members run in one process and fail together. It saves the work of updating
-every follower for every entry.
+This saves updating every follower for every entry. It is safe because all members run in one process and fail
+together.
 """
 CATCH_UP_SECONDS = 8.0
-"""The leader sends lagging followers their missing entries after it has been idle for this many seconds. With
-a data directory, it does so after this long even if it is busy. A shorter delay would wake the followers for
-every node heartbeat.
+"""Lagging followers get their missing entries once the leader has been idle for this many seconds. With a
+data directory, they get them after this long even if the leader is busy.
+
+A shorter delay would wake the followers for every kubelet heartbeat.
 """
 
 
@@ -148,8 +149,11 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
-        """Returns False while the leader is waiting for its disk, or while the members that are not waiting
-        form no majority. An election would not help, because a new leader would wait for the same disks.
+        """Returns False to pause this member's election timer while slow disks hold up the store. That is the
+        case if another member leads and is waiting for its disk, or if too few members for a quorum are free
+        of such a wait.
+
+        An election would not help, because a new leader would wait for the same disks.
         """
         if self.directory is None:
             return True
@@ -202,7 +206,7 @@ class InProcessFrontend(StoreFrontend):
     # ---- proposals
 
     def _start_proposal(self, proposal: PendingProposal) -> None:
-        # Needed only for the first proposal, as ticks continue until all are done.
+        # Only the first pending proposal has to resume Raft ticks. They continue until none is pending.
         if len(self._in_flight) == 1:
             self.quiescence.notify_activity()
         self._submit(proposal)
@@ -244,10 +248,10 @@ class InProcessFrontend(StoreFrontend):
         return member
 
     def get_linearizable_member_nowait(self) -> Member | None:
-        """Returns the serving leader if a majority of the members have not moved to a newer term, otherwise
-        None.
+        """Returns the leader if it can serve a linearizable read right away, otherwise None.
 
-        As long as a majority has not seen a newer term, no other leader can have acknowledged a write.
+        It can if a majority of the members have seen no newer term, because then no other leader can have
+        acknowledged a write.
         """
         member = self.serving
         if member is None:

@@ -213,11 +213,12 @@ def _validate_txn_ops(txn: Txn, max_ops: int) -> None:
 
 
 def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
-    """Returns the keys that a branch puts and the ranges that it deletes, including those of nested txns.
+    """Returns the keys that a txn branch puts and the ranges that it deletes, including those of nested txns.
 
-    Like etcd, raises DuplicateKeyError if a key is put twice. Also raises it if a key is put and the same, an
-    enclosing or an earlier txn deletes that key. Deletes in a later nested txn and open-ended deletes
-    (``ALL_KEYS_END``) are not checked; the last write wins.
+    Like etcd, raises DuplicateKeyError if a key is put twice, or is both put and deleted. Two kinds of delete
+    are exempt, and the last write wins:
+    - a delete in a nested txn, if the put is in an earlier sibling txn
+    - a delete that ends with ``ALL_KEYS_END``
     """
     deleted = KeyRanges()
     own: dict[bytes, None] = {}

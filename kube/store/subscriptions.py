@@ -15,8 +15,8 @@ from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 CATCH_UP_BATCH_SIZE = 2_000
 """The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
-"""The maximum number of events buffered for a stream's ``next``. The watch fails with SlowWatcherError beyond
-this, or beyond ``MAX_BYTES`` of new values.
+"""The maximum number of unread events that a watch stream buffers. If there are more, or if new events exceed
+``MAX_BYTES``, the watch fails with SlowWatcherError.
 """
 PROGRESS_SECONDS = 10.0
 """A watch with ``progress_notify`` gets a bookmark after at most this many seconds without other batches."""
@@ -175,8 +175,8 @@ class BufferedWatchStream(SinkWatchHandle):
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
-            # The byte limit applies only to new events. Past events come in batches of limited size, and the
-            # reader has had no chance to consume them yet.
+            # Don't count past events toward the byte limit. They come in batches of limited size, before the
+            # reader has had a chance to consume them.
             if not self._subscription.is_catching_up:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():
@@ -259,7 +259,7 @@ class Subscriptions:
             return
         home.catch_up_unsynced_watches([each.attach(home) for each in subscriptions if not each.over])
         for subscription in subscriptions:
-            # History is already delivered; this only sends pending progress notifications.
+            # The missed events were delivered above. This call only sends pending progress notifications.
             subscription.catch_up()
 
     async def send_bookmarks(self, clock: Clock) -> None:

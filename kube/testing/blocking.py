@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
 
-    T = TypeVar("T", default=Any)  # the default applies when a kind is passed as a string
+    T = TypeVar("T", default=Any)  # defaults to Any, for a Kubernetes kind given as a string
 else:
     from typing import TypeVar
 

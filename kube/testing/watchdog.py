@@ -13,8 +13,8 @@ from typing import Final, Self
 PERIOD: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The watchdog closes the pending connections once the event loop has been blocked for this many checks while
-a request was waiting.
+"""The watchdog closes the waiting connections after this many checks have found the event loop still blocked
+and a request waiting.
 """
 _DEBUGGERS: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""

@@ -54,7 +54,9 @@ def _encode_span(span: Span) -> bytes:
 
 
 def _encode_string(field: int, text: str) -> bytes:
-    """Escapes lone surrogates (from a file name, for example), which would otherwise make the whole batch fail."""
+    """Encodes a protobuf string field. Lone surrogates, as in some file names, are escaped, or the whole
+    batch of spans would fail.
+    """
     return encode_bytes_field(field, text.encode(errors="backslashreplace"))
 
 

@@ -1,5 +1,5 @@
-"""Creates spans. A ``Cause``, which records why some work runs, passes its span context on to the work that
-it triggers.
+"""Creates spans. The span context travels in ``Cause`` objects, which link each piece of work to the work
+that triggered it.
 
 The semantics follow the OpenTelemetry specification, and k8s.io/component-base/tracing for sampling.
 """

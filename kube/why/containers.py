@@ -168,7 +168,7 @@ def _explain_waiting_container(
                 " default for the tag latest and for no tag."
             )
             advice = "To run the node's image, create the pod again with imagePullPolicy: IfNotPresent."
-        else:  # the image may still be present: a node lists only its largest images, and with a delay
+        else:  # the node may still have the image: its status lists only the largest ones, and lags
             advice += " An image that was imported to the node needs imagePullPolicy: IfNotPresent."
     return Finding(reason, text, advice)
 

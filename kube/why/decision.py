@@ -154,12 +154,11 @@ async def _replay_before_nomination(
     earlier: UnboundPodState | None,
     node: str,
 ) -> tuple[str, SchedulerReplay, Explanation] | None:
-    """Replays the decision for a pod that was nominated while its volumes or devices were being prepared.
-    ``earlier`` is the state before the nomination. Returns that state's resourceVersion, the replay and the
-    explanation.
+    """Replays the scheduling decision in ``earlier``, the state before the pod got its nominatedNodeName. A
+    pod gets one while its volumes or devices are being prepared. Returns (resourceVersion, replay,
+    explanation).
 
-    Returns None if the pod did not fit on ``node`` before the nomination, which means that the pod was
-    nominated by preemption.
+    Returns None if the pod did not fit on ``node`` in that state, which means that preemption nominated it.
     """
     if earlier is None or earlier.pod is None:
         return None

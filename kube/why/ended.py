@@ -74,8 +74,8 @@ def describe_termination(
 
 
 def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> str:
-    """Returns the type of the probe that killed an earlier run of the container, or "". The latest run may
-    have no probe Event of its own, because kubelets rate-limit Events.
+    """Returns the type of the probe that killed an earlier run of the container, or "". This is a fallback
+    for when the kubelet's rate limit has dropped the Event for the latest run.
     """
     for probe in _PROBES:
         if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:

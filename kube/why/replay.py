@@ -103,7 +103,7 @@ class SchedulerReplay:
             await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Returns the PVC as it was before the scheduler selected the node ``chosen`` for it.
+        """Returns the PVC without its selected-node annotation if the annotation was set for this pod.
 
         The kube-actors scheduler annotates the PVC before it nominates the pod, so even the state before the
         nomination can have the annotation.

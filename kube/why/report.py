@@ -213,8 +213,8 @@ class _UnreadyReportBuilder:
         return []
 
     def render(self) -> str:
-        """Renders the report so that it fits on one screen. Each object's block is cut short if necessary, to
-        leave room for the first lines of the next few blocks.
+        """Renders the report so that it fits on one screen. An object's description is shortened if
+        necessary, so that the next few objects get at least a line each.
         """
         secrets = printed_secret_forms(self._secrets)
         lines: list[str] = []

@@ -66,7 +66,7 @@ class NodeDeviceInventory:
         self.devices = [device for pool in self.pools for device in pool.devices]
         self.has_invalid = any(pool.fault == INVALID for pool in self.pools)
         self._by_id: dict[PoolId, tuple[Pool, int]] = {}
-        """Each pool with the position of its first device."""
+        """Maps each pool ID to the pool and the index of its first device in ``devices``."""
         self._alike: dict[str, Mapping[Any, Sequence[int]]] = {}
 
     def device_indexes_with_attribute(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:

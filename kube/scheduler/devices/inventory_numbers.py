@@ -23,8 +23,8 @@ class NodeInventoryIdCache:
         self._position = 0
 
     def inventory_ids_by_node(self) -> Ints:
-        """Returns each node's ``NodeDeviceInventory.number``, which is 0 if the node's inventory is not
-        shared.
+        """Returns an inventory ID for each node. Nodes that share a device inventory have the same ID. The ID
+        is 0 if the node's inventory can't be shared.
         """
         columns, log = self._columns, self._pools.node_change_log
         changed = (
@@ -41,6 +41,6 @@ class NodeInventoryIdCache:
 
 
 def pad_column(column: NDArray[S], size: int) -> NDArray[S]:
-    """Pads the column with zeros up to ``size``."""
+    """Returns the array, padded with zeros to at least ``size`` elements."""
     missing = size - len(column)
     return np.concatenate([column, np.zeros(missing, column.dtype)]) if missing > 0 else column

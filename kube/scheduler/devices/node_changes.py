@@ -1,4 +1,4 @@
-"""Detects added, removed and relabelled nodes, because the devices that they can access may have changed."""
+"""Detects added, removed and relabelled nodes. Such a change can affect which devices a node can access."""
 
 from collections.abc import Mapping
 from itertools import zip_longest

@@ -28,8 +28,10 @@ from kube.scheduler.devices.inventory import (
 _Slices = dict[str, ResourceSlice]
 """ResourceSlices by name."""
 _Place = NodeSelector | str | None
-"""Describes which nodes can access a ResourceSlice. It is a node selector, or None for all nodes. For a slice
-that selects nodes per device, it is the slice's name.
+"""A key for the nodes that can access a ResourceSlice:
+- a node selector
+- None, for all nodes
+- the slice's name, if each of its devices selects its own nodes
 """
 
 
@@ -54,15 +56,15 @@ class DevicePools:
         self._known: dict[str, tuple[Mapping[str, str], NodeDeviceInventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
         self._common: dict[tuple[_Place, ...], NodeDeviceInventory] = {}
-        """The shared inventories, for nodes that have no local devices. The key is the tuple of ``_Place``
-        values that match those nodes.
+        """The inventories that nodes without local devices share. The key identifies the ResourceSlices that
+        those nodes can access.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """Caches each built pool, keyed by the ``id()`` values of the slices that a node can access."""
-        self._faulty: dict[PoolId, Pool] = {}
-        """The pools with shared counters that are incomplete or invalid. They are included in every node's
-        inventory.
+        """Caches the Pool objects of each pool. Nodes may see different ResourceSlices of a pool, so the
+        inner key holds the ``id()`` of each visible slice.
         """
+        self._faulty: dict[PoolId, Pool] = {}
+        """The incomplete or invalid pools that have shared counters. Every node's inventory includes them."""
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()
@@ -201,8 +203,8 @@ class DevicePools:
     def _resolve_pool(
         self, key: PoolId, slices: list[ResourceSlice], is_reached: Callable[[Device], bool]
     ) -> Pool | None:
-        """Builds a pool from the latest relevant ``slices``. Returns None if they belong to an outdated
-        generation of the pool.
+        """Builds a pool from its ResourceSlices. Returns None if a newer generation of the pool has replaced
+        these slices.
         """
         others: Sequence[ResourceSlice] = ()
         count, generation = slices[0].spec.pool.resource_slice_count, slices[0].spec.pool.generation

@@ -64,8 +64,8 @@ def _list_requests_with_chosen_devices(
 def _iter_allocation_configs(
     claim: ResourceClaim, requests: Sequence[ResolvedRequest]
 ) -> Iterator[DeviceAllocationConfiguration]:
-    """Yields each class's configuration once, followed by the claim's configurations. A configuration that
-    applies to all requests lists no request names.
+    """Yields the device configurations of the requested DeviceClasses, and then those of the claim. If a
+    configuration applies to all requests, its ``requests`` field is empty.
     """
 
     def omit_names_if_all_requests(names: tuple[str, ...]) -> tuple[str, ...]:

@@ -42,8 +42,8 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. When such a pod is added, the hint functions of all queued pods are called. When
-    it is updated, only its own are called.
+    """A pod without a node. Adding one runs the queueing hints for all queued pods. Updating one runs them
+    only for the updated pod.
     """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"

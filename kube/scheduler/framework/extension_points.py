@@ -54,11 +54,11 @@ DEFAULT_POINT_CONFIG: Final = ExtensionPointConfig()
 def plugins_for_extension_point(
     point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: ExtensionPointConfig
 ) -> Iterator[Plugin]:
-    """Returns the plugins for an extension point, in order. ``everywhere`` holds the profile's multiPoint
-    plugins.
-
-    The order is: multiPoint plugins that are also enabled at this extension point, then the other multiPoint
-    plugins, then the plugins enabled only at this extension point.
+    """Returns the plugins for an extension point. ``everywhere`` holds the profile's multiPoint plugins. The
+    order is:
+    - multiPoint plugins that the profile also lists for this extension point
+    - the other multiPoint plugins
+    - plugins that the profile lists only for this extension point
     """
     methods = METHODS[point]
     general = [

@@ -54,9 +54,7 @@ class Framework:
         plugins.
         """
         self._admitted: PodSpec | None = None
-        """The last pod spec that was checked for plugins that still need loading. Pods that share this spec
-        skip the check.
-        """
+        """The last pod spec passed to ``load_plugins_for_pod``. Pods with the same spec need no further plugins."""
         for name in self.weights:
             factory = registry.get(name)
             if factory is None:

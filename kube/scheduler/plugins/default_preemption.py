@@ -48,8 +48,8 @@ NOT_HELPFUL: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
-    """Returns whether a preempted lower-priority pod is still terminating on the node. Returns False if the
-    pod being scheduled would not fit on that node even after preemption.
+    """Returns whether the pod being scheduled should wait for a preempted lower-priority pod that is still
+    terminating on the node. Always False if preemption can't help on that node.
     """
     trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
@@ -69,8 +69,8 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _PreemptionCandidateCache(Struct):
-    """Caches each node's preemption result (a candidate or a rejection status), with the node version that it
-    was computed for. The search for candidates starts at node index ``first``.
+    """Caches the preemption result of each node: a candidate or a rejection. Each result is stored with the
+    node's version at the time. The search for candidates starts at node index ``first``.
     """
 
     state: Any
@@ -198,8 +198,8 @@ class DefaultPreemption:
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # Cached candidates are not reused if PodGroups exist, because a node's victims then also depend on
-        # group members on other nodes.
+        # If PodGroups exist, don't reuse cached candidates. The victims on one node then also depend on the
+        # pods of their group on other nodes.
         if known is None or known.state != state or self._handle.gangs:
             known = _PreemptionCandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:

@@ -67,7 +67,9 @@ class _ClaimsState(Struct, eq=False):
     shared: list[str] = field(default_factory=list)
     """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The UIDs of the claims for which this pod has retained an in-flight allocation."""
+    """The UIDs of the claims whose in-flight allocation this pod holds. It is released after the claim is
+    written, or by Unreserve.
+    """
     written: dict[str, ResourceClaim] = field(default_factory=dict)
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""
 

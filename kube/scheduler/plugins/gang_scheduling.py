@@ -41,9 +41,7 @@ _REASONS: Final = {
 """Maps each attempt result, as labelled in metrics, to the condition's reason."""
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]
-"""A cached result of ``_completes_gang``. The items are the newly added pod, its group's members, the number
-of members, and the result.
-"""
+"""A cached result of ``_completes_gang``: (new pod, pods of its PodGroup, number of those pods, result)."""
 _NO_POD: Final[_Joined] = None, {}, 0, False
 
 

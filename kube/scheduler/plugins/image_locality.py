@@ -28,7 +28,7 @@ class ImageLocality(VectorPlugin):
                 continue
             if sums is None:
                 sums = np.zeros(columns.size, np.int64)
-            # divided first, as in Kubernetes, because the order changes the rounding
+            # Divide before multiplying by the image size, to round as kube-scheduler does.
             spread = len(image.rows) / columns.count
             size = min(max(int(float(image.size) * spread), 0), highest)
             sums[np.fromiter(image.rows, np.int64, len(image.rows))] += size

@@ -175,9 +175,12 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. It may if the
-        assigned pod now satisfies the affinity or no longer violates the anti-affinity. A deletion may also
-        help: a pod with affinity to its own labels can go anywhere once no matching pod is left.
+        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. That is the
+        case if the assigned pod:
+        - starts to match the affinity of ``pod``
+        - stops violating an anti-affinity
+        - stops matching an affinity that ``pod`` itself matches, because ``pod`` can go to any topology
+          domain once no other pod matches
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (

@@ -15,11 +15,10 @@ _NEVER: Final = 1 << 40
 
 
 class TopologyDomainCounts:
-    """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
-    0.
+    """A count for each domain of a topology key, such as each zone. Nodes without the key are in domain 0,
+    whose count stays 0.
 
-    ``add`` reports that other nodes are affected if a domain's count changes to or from 0 and the domain has
-    at least ``reach`` nodes.
+    When a count changes to or from 0, ``add`` returns True if the domain has at least ``reach`` nodes.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -50,7 +49,7 @@ class TopologyDomainCounts:
 
 
 Contribution = tuple[TopologyDomainCounts, int]
-"""(counts, weight): an existing pod adds this weight to its topology domain in these counts."""
+"""Says how to count an existing pod: the per-domain counts to update, and the amount to add for the pod."""
 
 
 class AffinityCounts:
@@ -70,12 +69,12 @@ class AffinityCounts:
         self.liked: dict[str, TopologyDomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """(terms, counts) pairs. The terms belong to the pod being scheduled. An existing pod that matches
-        all the terms is added to the counts.
+        """Pairs affinity terms of the pod being scheduled with the counts to update for each existing pod
+        that matches all of those terms.
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """The counts to update for an existing pod whose affinity terms match the pod being scheduled. The
-        key identifies the existing pod's terms.
+        """Maps the affinity terms of existing pods to the counts to update for each pod with those terms.
+        Only terms that match the pod being scheduled are included.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
@@ -93,8 +92,8 @@ class AffinityCounts:
 
     @property
     def is_first_self_affine_pod(self) -> bool:
-        """Whether the pod is the first to match its own required affinity. Such a pod may go to any node that
-        has the topology keys.
+        """Whether the pod matches its own required affinity and no existing pod does. Such a pod may go to
+        any node that has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
@@ -103,8 +102,8 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # If a ``wanted`` count changes to or from 0, other nodes are affected even if the domain has only
-            # one node, because ``is_first_self_affine_pod`` reads the counts of all domains.
+            # Use a minimum domain size of 1 for required affinity. The first or last matching pod in any
+            # domain affects all nodes (see ``is_first_self_affine_pod``).
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight

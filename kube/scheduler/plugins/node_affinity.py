@@ -23,7 +23,9 @@ _CONFLICT: Final = unresolvable("pod affinity terms conflict")
 
 
 class NodeAffinity(VectorPlugin):
-    """``added`` is a node affinity that applies to all pods of the profile, in addition to their own."""
+    """The NodeAffinity plugin. ``added`` is the profile's ``addedAffinity``, which applies to every pod in
+    addition to the pod's own affinity.
+    """
 
     name = "NodeAffinity"
     rejection = unresolvable("node(s) didn't match Pod's node affinity/selector")

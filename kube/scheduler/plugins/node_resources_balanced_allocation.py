@@ -32,7 +32,7 @@ _HALF = MAX_NODE_SCORE // 2
 
 
 class NodeResourcesBalancedAllocationArgs(Struct, frozen=True):
-    """The weights of the resources are ignored."""
+    """The plugin's arguments: the resources to balance. Their weights are ignored."""
 
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
 
@@ -66,8 +66,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _refresh_balance_without_pod(self, rows: list[int] | None) -> None:
-        """Precomputes ``_HALF`` minus each node's current balance score. This part of the final score is the
-        same for all pods.
+        """Precomputes the part of each node's score that is the same for all pods: 50 minus the node's
+        current balance score.
         """
         usage = self._usage
         if rows is None:

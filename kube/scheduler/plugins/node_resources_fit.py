@@ -37,16 +37,16 @@ _PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _BITS: Final = 61
-"""The number of resources that fit in a 64-bit rejection code, at one bit per resource. If a pod requests
-more resources, Python integers are used instead.
+"""The maximum number of resources that an int64 rejection bitmask can hold. For a pod that requests more, the
+bitmasks are Python integers.
 """
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
 _POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN)
 _DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
 _REQUESTS: Final = "NodeResourcesFit requests"
-"""The CycleState key under which ``filter_row`` caches the pod's requested amounts and the columns to compare
-them with.
+"""The CycleState key under which ``filter_row`` caches the pod's resource requests, together with the nodes'
+amounts of those resources.
 """
 _POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
 
@@ -239,7 +239,7 @@ class NodeResourcesFit(VectorPlugin):
     def _weighted_average(self, score: Ints, weights: int | Ints) -> Ints:
         divisor = np.maximum(weights, 1)
         if self._args.strategy == "RequestedToCapacityRatio":
-            score, divisor = 2 * score + divisor, 2 * divisor  # rounded to the nearest number
+            score, divisor = 2 * score + divisor, 2 * divisor  # makes // below round to the nearest integer
         result: Ints = score // divisor
         return result
 

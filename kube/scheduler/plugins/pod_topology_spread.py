@@ -73,8 +73,8 @@ class SpreadCounts:
         eligible node are included.
         """
         self._least: int | None = None
-        """The lowest pod count of any domain. None if there are fewer domains than minDomains, in which case
-        0 is used.
+        """The lowest pod count of any domain. None if there are fewer domains than minDomains; the skew is
+        then measured from 0.
         """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
@@ -127,8 +127,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # The maximum allowed count changes by at most one. Another domain is affected only if its pod count
-        # equals the higher of the old and the new maximum.
+        # The limit on pods per domain has moved by at most one. So the result for another domain changes only
+        # if its pod count equals the higher of the old and new limits.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_codes()
             changed = np.flatnonzero(old != self.verdicts).tolist()

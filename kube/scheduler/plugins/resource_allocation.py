@@ -31,10 +31,11 @@ def collect_scored_resource_columns(
     *,
     use_requested: bool,
 ) -> list[tuple[int, Ints, Ints, int]]:
-    """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
+    """Returns a tuple for each scored resource: (weight, allocatable per node, requested per node, this pod's
+    request).
 
-    Extended resources are included only if the pod requests them. If ``use_requested`` is false, default
-    amounts stand in for missing CPU and memory requests.
+    Extended resources are included only if the pod requests them. If ``use_requested`` is false, missing CPU
+    and memory requests count as default amounts.
     """
     found = []
     for spec in resources:

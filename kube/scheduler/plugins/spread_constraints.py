@@ -35,7 +35,9 @@ SYSTEM_DEFAULTS: Final = (
 
 
 class PodTopologySpreadArgs(Struct, frozen=True):
-    """``default_constraints`` require the defaulting type "List" and must not have a selector."""
+    """The plugin's arguments. ``default_constraints`` are allowed only if ``defaulting_type`` is "List", and
+    must not have a label selector.
+    """
 
     defaulting_type: Literal["System", "List"] = "System"
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()

@@ -76,8 +76,12 @@ def _pdb_covers_pod(budget: PodDisruptionBudget, pod: Pod) -> bool:
 
 
 def pick_best_candidate(candidates: Iterable[PreemptionCandidate]) -> PreemptionCandidate:
-    """Picks the candidate with the fewest PodDisruptionBudget violations. Ties go to the lowest top victim
-    priority, the lowest priority sum, the fewest victims, and then the youngest victims.
+    """Picks the best node for preemption. The criteria are, in order:
+    - the fewest PodDisruptionBudget violations
+    - the lowest priority of the most important victim
+    - the lowest sum of the victims' priorities
+    - the fewest victims
+    - the latest start time of the most important victim
     """
     candidates = list(candidates)
 

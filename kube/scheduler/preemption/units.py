@@ -85,11 +85,11 @@ def reprieve_units(
     remove: Callable[[PreemptionUnit], None],
     fits: Callable[[PreemptionUnit], bool],
 ) -> tuple[list[PreemptionUnit], int]:
-    """Adds back as many of the removed units as possible. Units protected by a PodDisruptionBudget are tried
-    first, and more important units before less important ones. Returns the remaining victims and the number
-    of PodDisruptionBudget violations.
+    """Spares as many potential victims as possible by adding them back. Returns the remaining victims and the
+    number of PodDisruptionBudget violations.
 
-    ``fits`` returns whether the preemptor still fits after a unit is reprieved.
+    Victims protected by a PodDisruptionBudget are tried first, then the rest, each in order of importance.
+    ``fits`` returns whether the preempting pod still fits after a victim is added back.
     """
     ranked = sorted(units, key=lambda unit: unit.importance_sort_key)
     violating, _ = split_by_pdb_violation([pod for unit in ranked for pod in unit.pods], budgets)

@@ -32,8 +32,8 @@ class QueuedPod(Struct, eq=False):
     rejections: int = 0
     """The number of attempts in which the pod fit on no node."""
     errors: int = 0
-    """The number of attempts that failed with an error since the pod was last rejected. A back-off caused by
-    an error is never shortened.
+    """The number of attempts that failed with an error, counted since the pod was last found unschedulable.
+    After an error, the pod always waits for its full back-off.
     """
     binding: Any = None
     """A binding request whose outcome is unknown. The next attempt sends that request again instead of

@@ -33,17 +33,16 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_IN_UNSCHEDULABLE: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""An idle scheduler pops pods before their back-off expires. It stops doing so after this many rejections,
-until the next cluster event. Without this limit, each event would retry all waiting pods, which takes
-quadratic time.
+"""An idle scheduler retries pods before their back-off expires, but stops after this many rejections until
+the next cluster event. Otherwise each event would retry all waiting pods, which takes quadratic time.
 """
 _MAX_EVENTS: Final = 256
 """The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
 skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""To save memory, an event is dropped if its old object is larger than this many bytes. Any pod that is being
-scheduled at the time then skips the queueing hints and goes straight to back-off.
+"""To save memory, an event is not kept if the old version of its object exceeds this many bytes. If a pod's
+attempt fails meanwhile, the event is assumed to help and the pod is retried after its back-off.
 """
 
 _PARKED: Final = (UNSCHEDULABLE, GATED)
@@ -130,8 +129,8 @@ class SchedulingQueue:
             self._requeue(queued, "UnschedulablePodUpdate", now)
 
     def update_in_flight_pod(self, pod: Pod, *, may_help: bool) -> None:
-        """Records an update to a pod that is being scheduled. If the attempt fails, the retry uses the
-        updated pod. With ``may_help``, the retry does not wait for a cluster event.
+        """Updates a pod while it is being scheduled, so that a retry uses the new version. If ``may_help`` is
+        true, a failed attempt is retried without waiting for a cluster event.
         """
         queued = self._pods.get(pod.metadata.uid)
         if queued is not None:

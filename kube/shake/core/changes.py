@@ -187,8 +187,8 @@ def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[
 
 def _is_immutable(schema: Json) -> bool:
     rules = (each.get("rule", "") for each in schema.get("x-kubernetes-validations", ()))
-    # Check the description only for a schema without properties. In an object's description, "immutable" may
-    # refer to just one of its fields.
+    # Trust the word "immutable" in a description only if the schema has no properties. For an object, the
+    # word may refer to just one of its fields.
     is_said = "properties" not in schema and _IMMUTABLE_DESCRIPTION.search(schema.get("description", ""))
     return bool(is_said) or any(map(_IMMUTABLE_CEL_RULE.fullmatch, rules))
 

@@ -18,30 +18,32 @@ from kube.shake.core.injection import FaultInjectionState, FaultStage
 from kube.shake.core.records import OperatorTiming
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
-"""The number of ticks per ``quiet`` interval."""
+"""The number of clock ticks in the ``quiet`` timeout, the time without writes after which the cluster counts
+as settled.
+"""
 _BUSY_TICK_FRACTION: Final = 0.1
 """While the API server or a process is busy, each tick advances the clock by only this fraction. The clock
 must not stop entirely, or a run with a constantly busy operator would never end.
 """
 _MAX_PAUSE_SECONDS: Final = 3.0
-"""The maximum seconds until a killed operator is restarted and withheld events are delivered. The operator's
-polling period is added to this limit.
+"""How long a fault may keep the operator down or withhold watch events, in seconds. The operator's polling
+period is added to this limit.
 """
 _MAX_TOTAL_LAG_SECONDS: Final = 10.0
 """The maximum total delay of watches between two writes by the test, in seconds. Longer delays could make the
 test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""The longest time that the ``hide`` fault conceals an object state, as a multiple of how long that state
-normally lasts. Hiding it for longer could make the test time out.
+"""The ``hide`` fault keeps the operator from seeing a short-lived object state. The fault may last this many
+times as long as that state normally does. A longer fault could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
-"""The maximum extra seconds that a baseline run waits to confirm a newly measured polling period."""
+"""The most seconds that a fault-free run is extended to confirm the operator's polling period."""
 _TEST_TIMEOUTS: Final = 10
-"""The limit on the test's total duration, as a multiple of the configured timeout. The test is also stopped
-if no object changes for the length of one timeout.
+"""The test may run for this many times the configured timeout. It is stopped earlier if no object changes for
+one timeout.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
@@ -50,8 +52,8 @@ _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 GAVE_UP: Final = "the test gives up while a state is hidden"
-"""The failure message for a test that may have timed out because of a long ``hide`` fault. This is not a
-finding. The trial is repeated with ``is_brief`` set on the fault.
+"""The failure message for a test that may have timed out only because watch events were hidden from the
+operator for too long. This is not reported as a bug; the trial is repeated with a shorter fault.
 """
 
 
@@ -84,8 +86,8 @@ class TrialCommand(Enum):
     COMPARE = auto()
     """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
     CHECKPOINT = auto()
-    """Record the cluster state. Then, unless the trial has failed, release the delete request that the test
-    is blocked on.
+    """Record the cluster state while the test's delete request is held back. Then let that request through,
+    unless the trial has failed.
     """
     FINISH = auto()
 
@@ -135,8 +137,8 @@ class TrialStateMachine:
         self._limits = limits
         self._injection = injection
         self._period = self._checked_period = limits.pace.period
-        # After a fault, a polling operator needs three periods: one to fail, one to retry, and one to report
-        # status.
+        # To recover from a fault, an operator that polls needs three polling periods: one to fail, one to
+        # retry, and one to update the status.
         rounds = 3 * self._period
         self._recovery_timeout = limits.patience if injection.fault is None else max(limits.patience, rounds)
         self._timeout = limits.timeout + (
@@ -147,7 +149,9 @@ class TrialStateMachine:
         """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUTS * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """Time without writes is counted only after the operator's startup delay has passed."""
+        """The time by which the operator should have started up. The wait for a period without writes begins
+        only then.
+        """
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
         self._lag_seconds_left = _MAX_TOTAL_LAG_SECONDS
@@ -155,7 +159,7 @@ class TrialStateMachine:
         self._has_hidden_long = False
         """Whether the ``hide`` fault has lasted so long that the test's own timeouts may have expired."""
         self._is_rewound = False
-        """Whether the ``stale`` fault has been injected during the current settling phase."""
+        """Whether the operator has already been served outdated state (the ``stale`` fault) in this settling phase."""
 
     def tick(self, changes: int, *, is_busy: bool) -> None:
         """Advances the clock. ``changes`` is the total number of writes that changed an object. Raises
@@ -177,8 +181,8 @@ class TrialStateMachine:
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # A newly measured polling period may be too short, because the measurement may have started in the
-        # middle of the operator's pause. Wait longer to confirm the period.
+        # Wait longer to confirm a newly measured polling period. It may be too short if the measurement began
+        # between two polls.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4

@@ -32,7 +32,7 @@ _ALWAYS_IGNORED: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    "ControllerRevision:metadata.annotations",  # copied from the owner, so they depend on timing
+    "ControllerRevision:metadata.annotations",  # copied from the owner, so timing affects them
     "apiVersion",
     "metadata.managedFields",
     "metadata.generation",

@@ -37,9 +37,10 @@ _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
 class SpecChangeRuns(Struct, frozen=True, kw_only=True):
-    """The two runs that test one spec change. In ``changed``, the sample is changed and then reverted, with a
-    checkpoint before each step. In ``fresh``, the sample is created with the change already in place.
-    ``fresh`` is None if the server rejected the change or the new object.
+    """The two runs that test one change to a sample custom resource:
+    - ``changed`` applies the change and then reverts it. The cluster state is recorded before each step.
+    - ``fresh`` creates the resource with the change already made. It is None if the server rejected the
+      change or the new object.
     """
 
     sample: ObjectRef
@@ -50,7 +51,9 @@ class SpecChangeRuns(Struct, frozen=True, kw_only=True):
 
 
 class HistoryIndependenceChecker:
-    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``."""
+    """Checks that the cluster state depends only on a custom resource's current spec, not on earlier ones.
+    ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``.
+    """
 
     def __init__(self, learned: Sequence[RecordedRun], masks: VolatileFieldMasks) -> None:
         self._learned = learned
@@ -62,8 +65,8 @@ class HistoryIndependenceChecker:
     def find_differences(
         self, experiments: Sequence[SpecChangeRuns], beside: Sequence[SpecChangeRuns] = ()
     ) -> list[Difference]:
-        """Returns the differences that occur in all ``experiments``, which test the same spec change.
-        ``beside`` holds further experiments that are used only as a reference for comparison.
+        """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
+        change. The runs in ``beside`` only provide more expected states to compare with.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -131,7 +134,7 @@ class HistoryIndependenceChecker:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # If pods fail to start even in the reference runs, a stalled rollout is not the operator's fault.
+        # Don't blame the operator for a stalled rollout if pods are unready in the expected state too.
         is_stalled = any(map(_count_unready_pods, expected))
         for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks

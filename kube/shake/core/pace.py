@@ -26,31 +26,31 @@ def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether ``pace`` has a clearly longer polling period than ``other``. Periods shorter than
-    ``margin`` are ignored, because every run waits at least that long.
+    """Returns whether ``pace`` has a clearly longer polling period than ``other``. A period of up to
+    ``margin`` seconds never counts, because every run waits that long anyway.
     """
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Drops the baseline runs that ended too early because the operator's timing was not known yet. Such a
-    run may have missed some of the operator's work, which would then look like normal variation. The run with
-    the slowest timing is always kept, so that later runs use that timing.
+    """Drops the baseline runs that ended before a slow operator had finished its work. The missing work would
+    otherwise look like normal variation between runs.
+
+    The run with the slowest operator timing is always kept, so that later runs wait long enough.
     """
     pace = slowest_operator_timing(runs)
-    if pace.start > margin:  # the operator starts so slowly that these runs began the test too early
+    if pace.start > margin:  # the other runs began the test before the slow operator was ready
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not has_longer_polling_period(pace, run.pace, margin)]
 
 
 class OperatorTimingMeter:
-    """Measures the operator's timers: how long it stays idle before it sends a request on its own initiative.
+    """Measures an operator's startup delay and polling period from the pauses between its requests. ``known``
+    is the timing from earlier runs, or None in the first run.
 
-    ``known`` is the operator timing measured in earlier runs, or None in the first run.
-
-    A pause counts as a polling period if the operator does work after it, or if a pause of the same length
-    occurs again. This excludes exponential back-off. Pauses that start at another client's write are ignored
-    when looking for equal lengths, because they are shorter than the real period.
+    A pause counts as the polling period if the operator changes an object after it, or if a pause of the same
+    length recurs. The growing pauses of an exponential back-off don't recur. A pause that begins with another
+    client's write is only part of a period, so its length is not compared.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
@@ -91,8 +91,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # If earlier runs measured the operator's startup delay, a pause that ends after that delay is not
-            # part of the startup.
+            # A pause can be part of the operator's startup only if it ends within the startup delay that
+            # earlier runs measured, if any.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -106,8 +106,8 @@ class OperatorTimingMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _detect_recurring_pause(self, pause: float) -> None:
-        # Compare with the last two pauses, because one polling cycle may contain a second pause, such as a
-        # connection timeout.
+        # Compare with the last two pauses, because the operator may pause twice per polling cycle, for
+        # example once more for a connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
                 self._record_longest_period(max(pause, earlier))

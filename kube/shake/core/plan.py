@@ -57,8 +57,8 @@ class PlannedFault(Struct, frozen=True):
     action: Action
     target: str
     is_brief: bool = False
-    """Whether a ``hide`` fault conceals the state only briefly. This is needed if the test can't pass unless
-    the operator sees that state.
+    """Whether a ``hide`` fault withholds the object's state from the operator only briefly. Some tests can't
+    pass unless the operator sees that state.
     """
 
     def __str__(self) -> str:
@@ -96,7 +96,7 @@ def plan_faults(
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Within a rank, try a write's first occurrence before its repetitions.
+    # Among faults of equal priority, try the first occurrence of a write before its repetitions.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return FaultTrialPlan(tuple(faults), dict(+left_out))
 
@@ -183,9 +183,12 @@ def _iter_candidate_faults(
 def _iter_read_failure_faults(
     run: RecordedRun, names: GeneratedNameNormalizer
 ) -> Iterator[tuple[PlannedFault, int]]:
-    """Yields (fault, rank) for the faults that make a read fail. Reads that find an object rank first,
-    because mistaking the error for "not found" is harmful only then. Such a read is failed once in each test
-    step, because each step may run different operator code.
+    """Yields (fault, rank) for the faults that make one of the operator's reads fail. Lower ranks are tried
+    first.
+
+    Reads of existing objects come first, because only there is it harmful to mistake the error for "not
+    found". Such a read is failed again after each change that the test makes, because different operator code
+    may run then.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -214,7 +217,7 @@ def _iter_faults_for_operator_write(
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
-        "kill": 0 if following == "operator" else 1,  # best between two writes by the operator
+        "kill": 0 if following == "operator" else 1,  # likeliest to find a bug between two operator writes
         "lose-answer": 0 if write.ref.has_generated_name else 2 if write.created or write.is_deletion else 3,
     }
     for action in _applicable_fault_actions(write):
@@ -227,8 +230,8 @@ def _iter_faults_for_operator_write(
 
 
 def _rank_hidden_state_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
-    """Returns the rank of a ``hide`` fault at this write, or the reason to skip the fault. The fault applies
-    only if another client, not the operator, overwrites the written object.
+    """Returns the rank of a fault that hides this write from the operator, or the reason to skip that fault.
+    Unless the write is a deletion, a client other than the operator must overwrite the object later.
     """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:

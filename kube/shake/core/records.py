@@ -59,11 +59,11 @@ class RecordedRead(Struct, frozen=True):
     ref: ObjectRef
     has_found: bool
     step: int = 0
-    """How many of the test's writes had changed an object by the time of this read."""
+    """The number of object changes that the test had made before this read."""
 
 
 class OperatorTiming(Struct, frozen=True, kw_only=True):
-    """How long an operator stays idle although it has work to do, in seconds."""
+    """The operator's startup delay and polling period, in seconds."""
 
     start: float = 0.0
     """The delay between the operator's start and its first work."""

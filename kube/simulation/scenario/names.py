@@ -43,8 +43,8 @@ def find_object_by_reference(
 
 
 def did_you_mean_hint(text: str, names: Sequence[str]) -> str:
-    """Returns a "did you mean" hint for an unknown name. Compares only as many trailing path segments as
-    ``text`` has.
+    """Returns a "did you mean" hint for an unknown name. If ``text`` omits the namespace or kind, those parts
+    of ``names`` are not compared.
     """
     tails = {"/".join(name.split("/")[-1 - text.count("/") :]): name for name in reversed(names)}
     if near := get_close_matches(text, tails, 1):

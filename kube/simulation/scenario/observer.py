@@ -26,7 +26,9 @@ from kube.why.answer import why
 from kube.why.workloads import explain_workload
 
 _MAX_DIAGNOSED_PODS: Final = 3
-"""The maximum number of a workload's pods to diagnose at a time, one per distinct pod state."""
+"""The maximum number of a workload's pods to diagnose at a time. Of several pods in the same state, only one
+is diagnosed.
+"""
 
 
 class ClusterObserver:
@@ -101,8 +103,8 @@ class ClusterObserver:
             return
         staying = [pod for pod in replicas.unready.values() if pod.metadata.deletion_timestamp is None]
         is_incomplete = replicas.ready + len(staying) < replicas.desired
-        # Include terminating pods, because a StatefulSet does not create a replacement until the old pod is
-        # deleted.
+        # If replicas are missing, also diagnose terminating pods. A StatefulSet, for example, creates no
+        # replacement until the old pod is gone.
         pods = list(replicas.unready.values()) if replicas.kind != "Deployment" and is_incomplete else staying
         for pod in list(
             {(classify_pod_stage(pod), container_start_error(pod)): pod for pod in pods}.values()

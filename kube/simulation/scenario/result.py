@@ -88,8 +88,8 @@ class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     obstacle: str = ""
     """The kubelet's most common message for the ``stuck`` pods."""
     unready: int = 0
-    """The number of pods that were unready for at least a second. This counts running pods and pods on an
-    unready node.
+    """The number of pods that were unready for at least a second, either while running or because their node
+    was not ready.
     """
     unready_seconds: float = 0.0
     """The total time for which pods were unready, in seconds."""
@@ -316,8 +316,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     pods: Mapping[str, tuple[float, ...]]
     """The number of pods in each lifecycle stage over time."""
     wait: Mapping[str, tuple[float, ...]]
-    """Each workload's 95th percentile scheduling wait over time. Each value covers the pods created around
-    that period, in a window of about 5% of the run.
+    """The 95th percentile of the time that each workload's pods waited for a node, as a time series. It is
+    computed over a sliding window of about 5% of the run, by pod creation time.
     """
     decisions: tuple[float, ...]
     """Pods scheduled per second."""

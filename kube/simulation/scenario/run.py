@@ -164,8 +164,8 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Remove the nodes from the snapshot and pass them as ``nodes``, which allows turning off their
-            # heartbeats.
+            # Pass the nodes to the cluster separately from the snapshot, so that their heartbeats can be
+            # turned off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(

@@ -22,8 +22,8 @@ _WORKLOAD_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""API groups whose objects can't observe or reject node heartbeats. Objects in other groups, such as
-admission policies, may do so.
+"""The API groups whose objects are unrelated to node heartbeats. If a scenario creates other objects, such as
+admission policies that could reject a heartbeat, heartbeats must stay on.
 """
 
 _FOREVER: Final = 10**9
@@ -70,9 +70,9 @@ class _EventFilteringTransport:
 
 def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
     """Yields the scenario's kubelet configurations. To save time, nodes that never fail send no heartbeats.
-    Heartbeats stay on if the scenario creates an object that could observe them, such as an admission policy.
 
-    Objects from a cluster dump are not considered, because they did not block heartbeats in the original
+    Heartbeats stay on if the scenario creates an object that could react to them, such as an admission
+    policy. Objects from a cluster dump don't count, because heartbeats worked with them in the original
     cluster.
     """
     is_observed = any(map(_needs_node_heartbeats, loaded.created_objects()))

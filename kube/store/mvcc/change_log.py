@@ -47,7 +47,7 @@ class ChangeLog:
 
     def __init__(self, changes: Iterable[KeyValue] = ()) -> None:
         self.tail: list[KeyValue] = list(changes)
-        """The newest changes. Writers append to this list, which is never replaced."""
+        """The newest changes. The list is only modified in place, so writers can keep a reference and append to it."""
         self._parts: list[tuple[KeyValue, ...]] = []
         self._offsets: list[int] = []
         """The position of the first change in each segment."""

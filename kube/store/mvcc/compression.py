@@ -18,10 +18,10 @@ _MIN_VALUE_BYTES: Final = 200
 """Values smaller than this many bytes are not worth compressing."""
 _FORMAT: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
-"""The dictionary size. Deflate's window is about this large, so it can't use more."""
+"""The size of the compression dictionary. Deflate can't look back much further than this."""
 _MIN_VALUES_PER_DICTIONARY: Final = 256
-"""The minimum number of values compressed with one dictionary. Each dictionary stays in memory for as long as
-a value uses it.
+"""A compression dictionary is replaced only after it has been used for this many values. This limits the
+number of old dictionaries, which stay in memory for as long as a value uses them.
 """
 _MAX_KINDS: Final = 200
 _SIZE_BYTES: Final = 4

@@ -21,7 +21,9 @@ class KeyIndex:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """A lower bound on the keys of each chunk. All keys in the previous chunk are below this bound."""
+        """A lower bound for each chunk. It is at most the chunk's first key, and greater than all keys in the
+        previous chunk.
+        """
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
         """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""

@@ -24,20 +24,20 @@ NEVER_COMPACTED = -1
 _PRUNE_BATCH_KEYS = 64
 """The number of keys that pruning examines in one step."""
 _KEYS_PER_CHANGE = 4
-"""Cost ratio: scanning this many keys takes about as long as pruning one change."""
+"""Scanning this many keys takes about as long as pruning one change from the history. Used to size pruning batches."""
 _CHANGES_PER_KEY = 16
-"""Cost ratio: scanning this many changes takes about as long as pruning one key."""
+"""Scanning this many changes takes about as long as pruning one key's old versions. Used to size pruning batches."""
 _MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
 _CHANGES_PER_COMPRESSION = 12
-"""Cost ratio: pruning this many changes takes about as long as compressing one value."""
+"""Compressing one value takes about as long as pruning this many changes. Used to size pruning batches."""
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
-# Measured memory overhead in bytes, excluding keys and values: per version, per change log slot, per key with
-# older versions, and per tombstone in ``dead``.
+# The measured memory overhead of the history in bytes, excluding keys and values. In order: per key version,
+# per change log entry, per key that has older versions, and per deleted key.
 _VERSION_BYTES = 96
 _PLACE_BYTES = 8
 _OLDER_BYTES = 160
@@ -71,11 +71,11 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 
 
 class KVSnapshot(msgspec.Struct, frozen=True):
-    """A keyspace as of ``revision``. It shares its data with the store that it was taken from.
+    """The keyspace as of ``revision``. The data is shared with the store, not copied.
 
-    ``bases`` holds each key's version as it was just before ``base_revision``. ``changes`` holds every change
-    from then on, in order. Applying ``changes`` to ``bases`` gives the current content. ``base_revision`` is
-    the compact revision, or an earlier revision while pruning is in progress.
+    ``bases`` holds each key's version from just before ``base_revision``, and ``changes`` holds all later
+    changes in order. ``base_revision`` is the compact revision, or an earlier one while compacted history is
+    still being freed.
     """
 
     revision: int
@@ -119,9 +119,9 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current key versions of another replica in this process, usually the leader. This replica
-        reuses those objects instead of creating copies. That saves 88 bytes per key, or two thirds of this
-        replica's memory in ``kube bench store/memory``.
+        """The current KeyValue objects of another replica in this process, usually the leader. This replica
+        shares them instead of creating copies, which saves 88 bytes per key (two thirds of its memory in
+        ``kube bench store/memory``).
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -280,7 +280,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # a truncated list is complete only up to its last key
+            last = min(full)  # a batch that reached the limit may lack keys after its last one
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -334,9 +334,7 @@ class KVStore:
 
     @property
     def remaining_prune_work(self) -> int:
-        """The remaining work for ``prune``, as a number of changes. Scanning four keys costs as much as
-        pruning one change.
-        """
+        """An estimate of the remaining work for ``prune``, in the unit of its ``limit`` argument."""
         if self._pruning is not None:
             return self._to_prune
         if self.base_revision == self.compact_revision:
@@ -370,13 +368,11 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to_revision(self, floor: int) -> Iterator[int]:
-        """Frees the key versions that can't be read at ``floor`` or later, recomputes ``bases``, and drops
-        the older entries of the change log.
+        """Frees the history that is not needed to read revision ``floor`` or later, and recomputes ``bases``.
+        If the store is compacted again meanwhile, a later pass handles that.
 
-        In a large keyspace, the values in ``bases`` are compressed, because they may not be read or written
-        again for a long time.
-
-        If the store is compacted again meanwhile, the newer revision is pruned in a later pass.
+        In a large keyspace, this also compresses the values in ``bases``, because they are old and may not be
+        used for a long time.
         """
         changes = self.changes
         passed = changes.iter_range(
@@ -410,7 +406,7 @@ class KVStore:
         changes.drop_changes_before(changes.position_of_revision(floor))
 
     def _prune_key_revisions(self, key: bytes, floor: int) -> None:
-        """Drops the key's versions up to revision ``floor``, except for the newest of them."""
+        """Drops the key's versions that are not needed to read revision ``floor`` or later."""
         older = self.older.get(key)
         current = self.live.get(key)
         if current is None:
@@ -426,7 +422,7 @@ class KVStore:
         else:
             passed = bisect_right(older, floor, key=_mod_revision) - 1
             if passed >= 0 and older[passed].version == 0:
-                passed += 1  # a tombstone with no earlier version can be dropped too
+                passed += 1  # the key was deleted as of ``floor``, so its tombstone can go too
         if passed <= 0:
             return
         self.size -= sum([len(kv.key) + len(kv.content) for kv in older[:passed]])

@@ -30,8 +30,8 @@ class WatchIndex(Generic[T]):
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The watched prefixes, sorted. A binary search for a key finds the last entry at or before the key.
-        That entry starts with the key's longest watched prefix, if there is one.
+        """The watched prefixes, sorted for binary search. A key's longest watched prefix, if any, is either
+        the last entry at or before the key, or a prefix of that entry.
         """
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""

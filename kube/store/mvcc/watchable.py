@@ -1,8 +1,9 @@
-"""Watches on a keyspace. A watch receives history first and then each new change, in batches (etcd's
-``watchableStore``).
+"""Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes first and then new
+ones, in batches.
 
-Watches on the same range form a group, so each change is matched and converted to an event only once. A large
-group of ``patient`` watches gets its events later, in batches, so that writers don't have to wait.
+Watches on the same range form a group, so each change is matched and converted to an event only once. Watches
+created with ``patient`` tolerate a short delay. A large group of them gets its events later, so that writers
+don't have to wait.
 """
 
 from bisect import bisect_left
@@ -18,8 +19,8 @@ from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watch_index import WatchIndex
 
 MAX_IMMEDIATE_WATCHES = 64
-"""A group of more than this many ``patient`` watches gets its events later, through
-``serve_deferred_watches``.
+"""If more than this many delay-tolerant (``patient``) watches share a key range, their events are postponed
+until ``serve_deferred_watches`` is called.
 """
 MAX_UNINDEXED_CHANGES = 64
 """If there are at most this many changes, each watch scans all of them, which is cheaper than building an index."""
@@ -29,11 +30,11 @@ _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
 class _WatchGroup(Struct, eq=False):
-    """A group of watches that receive the same events. If the watches start at a future revision, ``floor``
-    is that revision; otherwise it is 0.
+    """A group of watches that receive the same events. ``floor`` is their start revision if that is in the
+    future, and 0 otherwise.
 
-    While a batch is delivered in several steps, ``batch`` holds it and ``unserved`` lists the watches that
-    have not received it yet. ``pending`` holds the events for the next batch.
+    A large group is served in several steps. Meanwhile, ``batch`` is being delivered, ``unserved`` lists the
+    watches that still need it, and ``pending`` collects newer events.
     """
 
     key: bytes
@@ -87,7 +88,7 @@ class WatchableStore:
         events.
         """
         self._through = kv.revision
-        """The revision up to which changes have been collected for the existing watches."""
+        """The last revision whose changes have been converted to events for the existing watches."""
         self._groups: dict[_GroupName, _WatchGroup] = {}
         self._index: WatchIndex[_WatchGroup] = WatchIndex()
 
@@ -136,8 +137,8 @@ class WatchableStore:
                 self._deliver_shared_history(alike, changes[lack])
 
     def _find_missing_changes(self, lacking: Iterable[_MissingRange]) -> dict[_MissingRange, list[KeyValue]]:
-        """Returns the changes for each missing range. If there are few changes in total, they are not
-        filtered by key.
+        """Returns the past changes for each (key, range end, start revision) in ``lacking``. If there are few
+        changes in total, the results also include changes to other keys.
         """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
         if len(every) <= MAX_UNINDEXED_CHANGES:
@@ -162,8 +163,8 @@ class WatchableStore:
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _needs_catch_up(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch must first catch up on history. As side effects, adds an up-to-date watch
-        to its group, and fails a watch whose start revision is compacted.
+        """Returns whether the watch still needs past events. If it is up to date, starts sending it new
+        events. If its start revision is compacted, fails it.
         """
         if not watch.active or watch.group is not None:
             return False

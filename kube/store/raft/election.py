@@ -42,8 +42,8 @@ def become_leader(raft: RaftState) -> None:
     raft.pending_conf_index = last
     raft.update_progress_map(last + 1)
     raft.progress[raft.id].recent_active = True
-    # Append the empty entry that starts the term. The leader's own copy counts toward the quorum only once it
-    # is persisted (see ``on_leader_log_persisted``).
+    # Append the empty entry that starts the term. The leader counts itself toward the entry's quorum only
+    # after persisting it (see ``on_leader_log_persisted``).
     append_and_broadcast(raft, None)
 
 

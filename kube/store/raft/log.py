@@ -196,8 +196,8 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # These entries were replaced, but later replaced again by the original entries, which are already
-            # persisted.
+            # These entries were overwritten and then restored while they were being persisted. They don't
+            # need to be written again.
             self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:

@@ -61,7 +61,9 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """A change to the member ``node``. The application rejects a committed change by setting ``node`` to NO_NODE."""
+    """A configuration change for the member ``node``. If ``node`` is NO_NODE, the change does nothing; the
+    application uses that to reject a committed change.
+    """
 
     type: ConfChangeType
     node: int
@@ -117,10 +119,10 @@ class RequestVote(_Message, frozen=True, tag=True):
 
 
 class VoteResponse(_Message, frozen=True, tag=True):
-    """The response to a RequestVote. As in raft-rs, a rejection includes the voter's last committed entry.
+    """The response to a RequestVote.
 
-    The candidate may have that entry without knowing that it is committed. If the entry removed this voter,
-    the candidate learns that it no longer needs this vote.
+    As in raft-rs, a rejection includes the index and term of the voter's last committed entry. This can tell
+    the candidate that the voter's removal is committed, so that its vote is no longer needed.
     """
 
     rejected: bool
@@ -157,7 +159,9 @@ class AppendResponse(_Message, frozen=True, tag=True):
 
 
 class Heartbeat(_Message, frozen=True, tag=True):
-    """``context`` is the ReadIndex round that the response will confirm, or 0."""
+    """The leader's heartbeat. ``context`` identifies the pending ReadIndex requests that a response will
+    confirm, or is 0 if there are none.
+    """
 
     commit: int
     context: int = 0

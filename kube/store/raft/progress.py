@@ -41,8 +41,12 @@ class Progress:
         self.sent_commit = 0
         self.pending_snapshot = 0
         self.paused = False
-        """Whether sending is suspended: in PROBE while an append is in flight, in REPLICATE while the window
-        is full, and always in SNAPSHOT. In PROBE and REPLICATE, a heartbeat response resumes sending.
+        """Whether the leader has stopped sending entries to this follower. That is the case:
+        - in PROBE, while an append is in flight
+        - in REPLICATE, while the in-flight window is full
+        - in SNAPSHOT, always
+
+        Except in SNAPSHOT, a heartbeat response resumes sending.
         """
         self.recent_active = False
 

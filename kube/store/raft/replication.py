@@ -43,8 +43,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # If the in-flight window is full, send an empty append. The follower's response restarts replication
-        # in case all in-flight appends were lost.
+        # If too many appends are in flight, send one without entries. If all of them were lost, the
+        # follower's response to this one restarts replication.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -123,7 +123,8 @@ def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: Prog
         return
     hint = message.hint_index
     if message.hint_term > 0:
-        # Skip the entries whose term is higher than the follower's term at the hint, since they can't match.
+        # The follower's entries up to ``hint`` have at most the term ``hint_term``. Skip the leader's entries
+        # with a higher term, since they can't match.
         hint, _ = raft.log.find_conflict_by_term(hint, message.hint_term)
     if progress.record_rejection(message.index, hint):
         if progress.state is _REPLICATE:
@@ -154,8 +155,8 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # If there are several voters, nothing new can be committed until a follower has also acknowledged an
-        # uncommitted entry.
+        # Try to commit only if this is the sole voter, or if a follower has also acknowledged an uncommitted
+        # entry.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

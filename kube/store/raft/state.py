@@ -153,8 +153,8 @@ class RaftState:
         a time.
         """
         self.uncommitted_size = 0
-        """An upper bound on the size of the uncommitted entries, in bytes. It counts all entries after index
-        ``counted_commit``.
+        """The total bytes of the entries after index ``counted_commit``. This is an upper bound on the size
+        of the uncommitted entries.
         """
         self.counted_commit = 0
 

@@ -14,8 +14,8 @@ class SnapshotUnavailableError(Exception):
 
 
 class Storage(Protocol):
-    """The read interface that Raft uses for stable storage. Only the application writes, and it always
-    persists before sending.
+    """The read-only view of stable storage that Raft uses. The application does all writes, and persists them
+    before it sends messages.
     """
 
     def initial_state(self) -> tuple[HardState, ConfState]: ...

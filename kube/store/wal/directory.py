@@ -81,9 +81,8 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_exhaust_follower_disk(self, pending: int) -> bool:
-        """Returns whether writing ``pending`` bytes on the leader could leave no disk space for the
-        followers. That must be avoided, because nothing, not even a deletion, can be committed without the
-        followers.
+        """Returns whether the leader could fill the shared disk by writing ``pending`` bytes. The followers
+        would then have no room, and nothing could be committed, not even a deletion.
         """
         if not self._shared:
             return False

@@ -39,9 +39,10 @@ _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """The sizes of the write-ahead log, in bytes. Disk space is preallocated ``allocation`` bytes at a time.
-    When the disk is full, half of that amount is still available for delete requests. The last ``reserve``
-    bytes are only for Raft's own records.
+    """The write-ahead log's size settings, in bytes:
+    - ``allocation``: how much disk space is preallocated at a time. On a full disk, half of this remains for
+      delete requests.
+    - ``reserve``: the space that only Raft's own records may use.
     """
 
     segment_bytes: int = 64 << 20
@@ -133,12 +134,11 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Returns whether ``size`` more bytes fit, apart from the space that ``WalOptions.reserve`` keeps for
-        Raft's own records.
+        """Tries to preallocate ``size`` more bytes of log space, and returns whether they fit. The space
+        reserved for Raft's own records doesn't count.
 
-        Preallocates the space, plus half an ``allocation`` of headroom. If only the headroom does not fit,
-        returns True but sets ``full`` as an early warning. Raises LogFailedError, or OSError for errors other
-        than lack of space.
+        If they fit but without half an ``allocation`` to spare, sets ``full`` as an early warning. Raises
+        LogFailedError, or OSError for errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -154,8 +154,8 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # The disk is nearly full, but a delete request may still fit. Try to allocate only the space that is
-        # needed. Preallocated space may have been released by a restart or a segment rotation.
+        # The disk is nearly full, but a delete request may still fit. If a restart or a new segment has
+        # released the preallocated space, allocate just what is needed.
         return needed <= self._allocated or self._try_preallocate_segment(needed)
 
     def _try_preallocate_segment(self, size: int) -> bool:
@@ -265,14 +265,16 @@ class Wal:
         The sync mark file is synced first, so that recovery can detect later corruption of the log.
         """
         if self.failed is None:
-            with contextlib.suppress(OSError):  # the log is still complete without the sync mark
+            with contextlib.suppress(OSError):  # this file only helps detect corruption
                 self._mark.sync()
         self._mark.close()
         self._file.close()
 
 
 def _open_sync_mark_file(disk: WalDisk) -> WalFile:
-    """Opens the sync mark file. It is created at its final size, so that writing to it never needs more space."""
+    """Opens the file that records how much of the log has been synced. It is created at its final size, so
+    that writing to it never needs more space.
+    """
     if SYNCED in disk.list():
         return disk.open(SYNCED)
     file = disk.create(SYNCED)

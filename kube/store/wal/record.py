@@ -96,10 +96,11 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord
 def count_torn_tail_bytes(
     file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
 ) -> int:
-    """Returns the number of torn bytes to truncate after ``end``, the end of the segment's intact records.
+    """Returns how many bytes of an incomplete write follow ``end``, the end of the segment's intact records.
+    These bytes must be truncated.
 
-    The first ``synced`` bytes are known to be on disk. A ``sealed`` segment, which has a successor, is on
-    disk in full. Raises DamagedFileError if bytes that are known to be on disk are corrupt.
+    Raises DamagedFileError if the damage is in data that was synced. That covers the first ``synced`` bytes,
+    or the whole segment if another one follows it (``sealed``).
     """
     if end < synced:
         raise DamagedFileError(
@@ -117,11 +118,11 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Searches for a later intact record whose synced byte count is above ``end``. Returns its offset, or
-    None.
+    """Returns the offset of a later intact record that proves that the damaged bytes at ``end`` had been
+    synced, or None.
 
-    The search reads at most ``_MAX_SEARCH_FACTOR`` times the segment size, and then treats the rest as a torn
-    write. Without this limit, a stored value that imitates many long records could make the search very slow.
+    The search gives up after reading ``_MAX_SEARCH_FACTOR`` times the segment size. Otherwise a stored value
+    that imitates many long records could make it very slow.
     """
     whole = bytes(data)
     left = _MAX_SEARCH_FACTOR * len(whole)

@@ -86,7 +86,7 @@ def recover_wal_and_snapshot(
     last: _LoadedSegment | None = None
     for at in range(first, len(segments)):
         sealed = at < len(segments) - 1
-        # A segment that was truncated between two records has only valid checksums.
+        # Check for missing entries. Checksums can't detect that a segment was truncated between two records.
         if last is not None and tail.next_index < segments[at].first_index:
             raise DamagedFileError(
                 f"{disk.path}/{segments[at - 1].name}",

@@ -38,8 +38,8 @@ class SegmentHeader(msgspec.Struct, frozen=True):
 
 
 class SnapshotMarkerRecord(msgspec.Struct, frozen=True, array_like=True):
-    """Marks that a snapshot replaced the whole log and was on disk before this record. The log continues
-    after that snapshot.
+    """A log record that says a snapshot has replaced all earlier entries. It is written only once the
+    snapshot is on disk.
     """
 
     index: int
@@ -107,8 +107,8 @@ def encode_batch(batch: WalWriteBatch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
-    """Raises DamagedFileError if the record can't be decoded. Since its CRC is valid, that means another
-    program wrote it.
+    """Decodes a log record. Raises DamagedFileError on failure. The CRC has already been checked, so such a
+    record must come from another program.
     """
     try:
         stored = _decode_batch(payload)

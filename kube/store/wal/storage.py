@@ -39,8 +39,8 @@ _log = get_logger(__name__)
 
 
 class StorageOptions(Struct, frozen=True, kw_only=True):
-    """A snapshot is written once the log has grown by more than both ``snapshot_bytes`` and the size of the
-    state.
+    """The options of a member's disk storage. A new snapshot is written once the log has grown by more than
+    both ``snapshot_bytes`` and the size of the last snapshot.
     """
 
     wal: WalOptions = WalOptions()
@@ -264,12 +264,11 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot. Does nothing unless the new snapshot would
-        be smaller than the current one.
+        """Frees space on a full disk by requesting a new snapshot of about ``state_bytes`` bytes. Does
+        nothing unless that is smaller than the current snapshot.
 
-        ``state_bytes`` is the new snapshot's approximate size. Two snapshots are normally kept on disk. To
-        make room for the new one, the oldest snapshot and the log that follows it are deleted first, up to
-        the current snapshot.
+        To make room for it, the older of the two snapshots on disk is deleted first, along with the log
+        segments before the current snapshot.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot_write(make_room=True)

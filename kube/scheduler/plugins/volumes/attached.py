@@ -68,9 +68,7 @@ class AttachedVolumeTracker:
         return self._get_count_array(driver) if driver in self._totals else None
 
     def _get_count_array(self, driver: str) -> Ints:
-        """Returns the driver's volume count for each node. The array is first extended to cover any nodes
-        that were added since it was built.
-        """
+        """Returns an array with the driver's volume count for each node. Grows the array if nodes have been added."""
         total = self._totals.get(driver)
         if total is None or len(total) < self._columns.capacity:
             longer: Ints = np.zeros(self._columns.capacity, np.int64)
@@ -160,7 +158,9 @@ def _inline_driver_and_handle(volume: Volume, namespace: str) -> tuple[str, str]
 
 
 def _pv_driver_and_handle(volume: PersistentVolume | None, source: Any) -> tuple[str, str]:
-    """Returns the CSI driver and volume handle. ``source`` may refer to a migrated in-tree plugin."""
+    """Returns the volume's CSI driver and handle, or two empty strings if it doesn't count toward volume
+    limits. ``source`` is checked for an in-tree volume type that has been migrated to CSI.
+    """
     plugin = migrated_plugin(source)
     if volume is None or volume.spec.csi is None or (plugin is not None and plugin.name in _NOT_COUNTED):
         return "", ""

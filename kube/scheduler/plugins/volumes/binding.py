@@ -120,8 +120,10 @@ class VolumeBinding(VectorPlugin):
         return SUCCESS
 
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
-        """Returns the existing volumes that each of the pod's PVCs can bind to. There are none if ``verdict``
-        was computed for another pod, because pods share a verdict only if all their PVCs need new volumes.
+        """Returns the existing volumes that each of the pod's PVCs can bind to.
+
+        If ``verdict`` is another pod's filter result, there are no such volumes: pods share a result only if
+        all their PVCs need new volumes.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options

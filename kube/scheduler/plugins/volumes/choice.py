@@ -47,8 +47,8 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""An index key: (StorageClass, PVC namespace, PVC name). The PVC is the one that the volume is reserved for.
-For a free volume, the last two are empty.
+"""The key under which a volume is indexed: its StorageClass, and the namespace and name of the PVC that it is
+reserved for. Both are empty for a free volume.
 """
 
 
@@ -60,8 +60,8 @@ class VolumeFilterResult(Struct, eq=False):
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """For each unbound PVC, a list of (existing volume, mask of the nodes that would use it). Nodes outside
-    all masks would get a newly provisioned volume.
+    """Pairs each unbound PVC with its candidate volumes. Each volume has a mask of the nodes on which it
+    would be chosen. On all other nodes, a new volume would be provisioned.
     """
 
 

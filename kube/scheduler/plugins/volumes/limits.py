@@ -26,9 +26,7 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _FULL: Final = 1
 _MISSING: Final = 2
-"""The rejection code for a node that lacks a required driver is this value plus the driver's index in the
-pod's list of required drivers.
-"""
+"""The first rejection code for a missing CSI driver. The pod's second required driver gets the next code, and so on."""
 
 
 class NodeVolumeLimits(VectorPlugin):

@@ -127,10 +127,10 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_keys_and_shareability(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns (key, is shareable) pairs that identify the disk behind the volume. Pods on the same node can
-    share a disk only if it is mounted read-only.
+    """Returns (disk key, whether the disk can be shared) pairs for a volume. Pods on one node can share a
+    disk only if it is read-only.
 
-    Two RBD disks are the same if they share any monitor, so an RBD disk has one identity per monitor.
+    A Ceph RBD disk gets one key per monitor, because one common monitor is enough for a conflict.
     """
     if (gce := volume.gce_persistent_disk) is not None:
         return [(("gce", gce.pd_name), gce.read_only)]

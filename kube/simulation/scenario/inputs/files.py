@@ -53,7 +53,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     """The built-in resources plus the custom resources defined in the cluster dump and the manifests."""
     objects: Mapping[str, tuple[Any, ...]] = {}
     tasks: Mapping[str, tuple[TracePodBatch, ...]] = {}
-    """``objects`` and ``tasks`` are keyed by workload name."""
+    """Maps each workload name to the rows of its CSV trace. ``objects`` is keyed by workload name too."""
     applied: Mapping[int, tuple[tuple[Mapping[str, Any], Any], ...]] = {}
     """Maps each step's index to the objects it applies, as (raw dict, typed object) pairs."""
     targets: Mapping[int, Any] = {}

@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
-"""The prefix of the note that a cluster dump's autoscalers were disabled. Scenarios omit this note, because
-they enable the autoscalers again.
+"""The prefix of the message that says a cluster dump's autoscalers were disabled. Scenarios enable them
+again, so they drop this message.
 """
 
 

@@ -21,7 +21,7 @@ _SEPARATOR_HINT: Final = re.compile(r"sep=(.)\n", re.IGNORECASE)
 """Matches Excel's optional first line, which declares the separator."""
 _UNIT: Final = re.compile(r"(.+?)[ ]?[(\[]?\b([a-z]+)[)\]]?")
 _AMBIGUOUS_NUMBER: Final = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
-"""Matches numbers such as 1,234, where the mark could be a decimal mark or a thousands separator."""
+"""Matches numbers such as 1,234, where the comma or dot could separate either decimals or thousands."""
 _SPACED: Final = re.compile(r"[0-9]{1,3}(?:\s[0-9]{3})+(?:\.[0-9]+)?")
 _TOTAL: Final = re.compile(
     r"(?:(?:grand |sub)?totals?|sum|average|summe|gesamt\w*|ergebnis):?", re.IGNORECASE
@@ -31,8 +31,8 @@ _EXPONENT: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]{1,2}")
 
 
 class CsvColumnSpec(Struct, frozen=True):
-    """A known column. ``names`` are its accepted header names. ``units`` maps a unit in the header to the
-    suffix appended to each value.
+    """A known CSV column. ``names`` are its accepted headers. If the header names a unit, ``units`` gives the
+    suffix to append to each value.
     """
 
     names: tuple[str, ...]

@@ -104,9 +104,10 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Guesses the unit of the times: "d" (days) for spreadsheet serial dates, and seconds otherwise. Serial
-    dates must all be in ``_SERIAL_DAYS``, and any long fraction must equal a whole number of seconds. Adds a
-    warning if the times are in that range, because the guess may be wrong.
+    """Guesses whether the times are seconds or spreadsheet dates (days since 1900). Returns "d" for dates.
+
+    The times count as dates if all are in ``_SERIAL_DAYS`` and their decimals look like times of day. Adds a
+    warning whenever all are in that range, because the guess may be wrong.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

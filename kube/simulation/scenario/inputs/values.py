@@ -59,8 +59,8 @@ class ReadyThreshold(str):
         return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
-        """Returns whether the lowest ready count (``fewest``) or the lowest ready fraction (``lowest``) meets
-        the threshold. The threshold is always met if all desired replicas were ready.
+        """Returns whether a workload met the threshold. ``fewest`` is its lowest number of ready replicas,
+        and ``lowest`` its lowest ratio of ready to desired replicas. A ratio of 1 always meets the threshold.
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9

@@ -47,8 +47,8 @@ class GapRecord(Struct, kw_only=True):
     fewest: int
     ready: int = 1
     desired: int = 1
-    """``ready`` and ``desired`` are the replica counts at the worst moment of the gap, when ready / desired
-    was lowest.
+    """The desired replica count when the ratio of ready to desired replicas was lowest. ``ready`` is from the
+    same moment.
     """
     downtime: float = 0.0
     has_lost: bool = False
@@ -109,13 +109,15 @@ class WorkloadAvailabilityStats:
             self.gap, gap.end = None, now
             if (
                 now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # a very short gap may only reflect a stale desired count, as with DaemonSets
+            ):  # a brief shortfall may be due to an outdated desired count, as with DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
 
     def finish(self, now: float) -> None:
-        """Ends the measurement. A gap that is still open is recorded regardless of its cause."""
+        """Ends the measurement. If replicas are still missing, that availability gap is recorded regardless
+        of its cause.
+        """
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
             self._update_gap_lowest_ratio(self.gap)
@@ -159,8 +161,8 @@ class AvailabilityTracker:
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The open observation windows. Each lost replica is recorded in all of them. The caller adds and
-        removes the windows.
+        """The replica losses of each time span that the caller is observing, such as a node drain. The caller
+        adds and removes the entries, and each lost replica is recorded in all of them.
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
@@ -217,15 +219,15 @@ class AvailabilityTracker:
         else:
             replicas.unready[uid] = pod
         desired = replicas.desired
-        if replicas.kind == "Pod":  # a bare pod stays a desired replica until the user deletes it
+        if replicas.kind == "Pod":  # a pod without a controller is desired until the user deletes it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
             self._record_ready_replica_loss(now, replicas, pod)
 
     def record_node_failure(self, now: float, name: str, loss: Finding | None) -> None:
-        """Records that a node was lost. ``loss`` says whether the node lost power or was removed, and is None
-        if the node has recovered.
+        """Records that a node was lost or has recovered. ``loss`` is the cause (power loss or removal), or
+        None for a recovery.
         """
         if self._lost_nodes.get(name) == loss:
             return

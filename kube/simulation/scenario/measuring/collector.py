@@ -114,7 +114,9 @@ class StatsCollector:
         self.nodes: dict[str, NodeRecord] = {}
         self.requested: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
         self.allocatable: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
-        """``requested`` and ``allocatable`` are per-resource totals over the nodes that are ready and not cordoned."""
+        """Each resource's total allocatable amount on the nodes that are ready and not cordoned.
+        ``requested`` covers the same nodes.
+        """
         self.waiting: dict[str, float] = {}
         """Maps each unscheduled pod's UID to its creation time."""
         self.unready: dict[str, float] = {}

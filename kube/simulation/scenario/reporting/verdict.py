@@ -89,7 +89,7 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # If no pod that requests the resource was scheduled, it has no series and counts as fully used.
+        # A resource has no data if no pod that requests it was scheduled. Treat it as fully used.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
@@ -113,8 +113,8 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (name, availability) pairs, worst first. The name is the object's name, or the scenario
-    workload's name if the workload has only one such object.
+    """Returns (display name, availability) pairs, worst first. An object that is the only one in its scenario
+    workload is shown under that workload's name.
     """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(

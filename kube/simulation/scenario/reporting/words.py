@@ -11,8 +11,8 @@ def format_duration(seconds: float) -> str:
 
 
 def format_duration_or_moment(seconds: float) -> str:
-    """Formats a duration. Below one second, returns "a moment", because exact simulated times that short
-    would be unrealistic.
+    """Formats a duration, or returns "a moment" if it is under a second. The simulation is not accurate
+    enough to report such short times.
     """
     return format_duration(seconds) if seconds >= 1 else "a moment"
 
@@ -36,7 +36,9 @@ def format_rate(number: float) -> str:
 
 
 def format_percent_floor(value: float) -> str:
-    """Rounds down, so that a value just below a limit does not appear to meet it."""
+    """Formats a fraction as a percentage. Rounds down, so that a value just below a limit does not appear to
+    meet it.
+    """
     return f"{floor(100 * value + 1e-9)} %"
 
 
