@@ -13,7 +13,12 @@ from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.further_permissions import CHECKED_GROUPS, extra_rbac_rules_for_write, rbac_rules_for_path
 from kube.apiserver.http.deadlines import RequestDeadline
-from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, UpgradableConnection
+from kube.apiserver.http.messages import (
+    ConnectionDroppedError,
+    HandlerResponse,
+    HttpUpgrade,
+    UpgradableConnection,
+)
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS_AGENT, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
@@ -141,7 +146,7 @@ class ApiRequestInterceptor:
         so that an injected delay can outlast it.
         """
 
-    async def filter(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """An HTTP filter that closes the connection if an injected fault demands it. It also adds requests to
         the log that ended before they reached the backend.
         """

@@ -11,7 +11,7 @@ from kube.apiserver.authentication.interface import MASTERS, MONITORING
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.requestinfo import RequestInfo
-from kube.apiserver.http.messages import Answer
+from kube.apiserver.http.messages import HandlerResponse
 from kube.apiserver.registry.rest import Result
 from kube.base.cause import Tracer
 from kube.client.http.codec import METHODS
@@ -26,7 +26,7 @@ _TRUSTED_GROUPS: Final = {MASTERS, MONITORING}
 T = TypeVar("T")
 
 
-async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) -> Answer:
+async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) -> HandlerResponse:
     """An HTTP filter that may start a trace for each request."""
     request, name = exchange.request, _span_name(exchange.info)
     attributes = {"http.request.method": request.method, "http.target": request.target}

@@ -7,10 +7,10 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
-    from kube.api.apiextensions import rows as definitions
-    from kube.api.apiextensions.rows import CustomResource
+    from kube.api.apiextensions import served_resources
+    from kube.api.apiextensions.served_resources import CustomResource
 else:
-    definitions = LazyModule("kube.api.apiextensions.rows")
+    served_resources = LazyModule("kube.api.apiextensions.served_resources")
 
 
 class CustomResourceTracker:
@@ -39,10 +39,10 @@ class CustomResourceTracker:
         for resource in before:
             self._table.remove(*resource.gvr)
         after: tuple[CustomResource, ...] = ()
-        if new is not None and definitions.is_crd_served(new):
+        if new is not None and served_resources.is_crd_served(new):
             after = tuple(
                 resource
-                for resource in definitions.iter_served_custom_resources(new)
+                for resource in served_resources.iter_served_custom_resources(new)
                 if self._table.get(*resource.gvr) is None
             )
             for resource in after:

@@ -25,7 +25,7 @@ from kube.apimachinery.errors import ApiError, service_unavailable
 from kube.apimachinery.meta.v1 import ListMeta
 from kube.apiserver.endpoints.tables import TableBuilder
 from kube.apiserver.http.messages import (
-    Answer,
+    HandlerResponse,
     HttpRequest,
     HttpResponse,
     Query,
@@ -106,7 +106,7 @@ class Dashboard:
         """Stops serving the page."""
         await self._server.stop()
 
-    async def handle(self, request: HttpRequest) -> Answer:
+    async def handle(self, request: HttpRequest) -> HandlerResponse:
         try:
             response = await self._route_request(request)
         except ApiError as error:
@@ -115,7 +115,7 @@ class Dashboard:
         response.headers = [*(each for each in response.headers if each[0] not in replaced), *_HEADERS]
         return response
 
-    async def _route_request(self, request: HttpRequest) -> Answer:
+    async def _route_request(self, request: HttpRequest) -> HandlerResponse:
         """Authenticates and routes a request. Raises ApiError."""
         # Check the Host header to prevent DNS rebinding.
         if request.header("Host") != f"{HOST}:{self._server.port}":

@@ -61,7 +61,7 @@ class NodeFilterScoreResults:
         filters = self._filters = framework.get_active_filters(state.skip_filter)
         view = self._view = RowView.for_all_nodes(columns) if only is None else RowView(columns, only)
         fits: Bools = columns.valid[view.rows].copy()
-        self._narrow_fit_mask_by_filters(fits, filters.static)
+        self._exclude_rejected_nodes(fits, filters.static)
         self._static_fits = fits
         self._evaluate_all_nodes()
 
@@ -142,7 +142,7 @@ class NodeFilterScoreResults:
         pods.
         """
         self._row_fits = fits = self._static_fits.copy()
-        self._narrow_fit_mask_by_filters(fits, self._filters.by_row)
+        self._exclude_rejected_nodes(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
@@ -158,7 +158,7 @@ class NodeFilterScoreResults:
                 self._columns, self.pod, self.state, self._filters.by_row, self._dynamic
             )
 
-    def _narrow_fit_mask_by_filters(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
+    def _exclude_rejected_nodes(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
         for plugin in plugins:
             rejected = plugin.filter_all(self.state, self.pod, self._view)
             if rejected is not None:
@@ -168,7 +168,7 @@ class NodeFilterScoreResults:
         self._feasible = self._row_fits
         if self._filters.by_pods:
             self._feasible = self._row_fits.copy()
-            self._narrow_fit_mask_by_filters(self._feasible, self._filters.by_pods)
+            self._exclude_rejected_nodes(self._feasible, self._filters.by_pods)
 
     def _compute_total_scores(self) -> None:
         feasible = self._feasible

@@ -21,10 +21,10 @@ from kube.scheduler.framework.status import Status, unschedulable
 from kube.scheduler.preemption.candidates import pick_best_candidate
 from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
 
-MIN_FEASIBLE: Final = 100
+MIN_FEASIBLE_NODES_TO_FIND: Final = 100
 """With fewer nodes than this, all feasible nodes are sent to the extenders."""
-_MIN_PERCENTAGE: Final = 5
-_LEFT_OUT: Final = unschedulable("node(s) were filtered out by an extender")
+_MIN_FEASIBLE_NODES_PERCENTAGE: Final = 5
+_FILTERED_BY_EXTENDER_STATUS: Final = unschedulable("node(s) were filtered out by an extender")
 
 
 class ExtenderSchedulingCycle:
@@ -123,7 +123,11 @@ def _add_extender_results(
     nodes = []
     for node in explanation.nodes:
         if node.status.is_success and node.name not in left:
-            nodes.append(NodeExplanation(node.name, rejected.get(node.name, _LEFT_OUT).said_by(NAME)))
+            nodes.append(
+                NodeExplanation(
+                    node.name, rejected.get(node.name, _FILTERED_BY_EXTENDER_STATUS).said_by(NAME)
+                )
+            )
         elif node.status.is_success:
             score = scores.get(node.name, 0)
             added = {**node.scores, NAME: score}
@@ -139,7 +143,7 @@ def num_feasible_nodes_to_find(nodes: int, percentage: int) -> int:
     """Returns how many feasible nodes are enough. A percentage of 0 selects a default that decreases with the
     cluster size.
     """
-    if nodes < MIN_FEASIBLE:
+    if nodes < MIN_FEASIBLE_NODES_TO_FIND:
         return nodes
-    percentage = percentage or max(50 - nodes // 125, _MIN_PERCENTAGE)
-    return max(nodes * percentage // 100, MIN_FEASIBLE)
+    percentage = percentage or max(50 - nodes // 125, _MIN_FEASIBLE_NODES_PERCENTAGE)
+    return max(nodes * percentage // 100, MIN_FEASIBLE_NODES_TO_FIND)

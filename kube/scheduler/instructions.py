@@ -13,7 +13,7 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 REASON_UNSCHEDULABLE: Final = "Unschedulable"
 REASON_SCHEDULER_ERROR: Final = "SchedulerError"
-NOTE_LIMIT: Final = 1024
+MAX_EVENT_MESSAGE_LENGTH: Final = 1024
 """The maximum length of an event message, in characters."""
 
 
@@ -92,4 +92,4 @@ def build_unscheduled_condition(pod: Pod, message: str, *, is_error: bool) -> Po
 
 
 def truncate_event_message(note: str) -> str:
-    return note if len(note) <= NOTE_LIMIT else f"{note[: NOTE_LIMIT - 4]} ..."
+    return note if len(note) <= MAX_EVENT_MESSAGE_LENGTH else f"{note[: MAX_EVENT_MESSAGE_LENGTH - 4]} ..."

@@ -14,11 +14,11 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.cache.cache import Cache
 
-_PREFIX: Final = "nominated "
+_PLACEHOLDER_UID_PREFIX: Final = "nominated "
 
 
 def is_nomination_placeholder(pod: Pod) -> bool:
-    return pod.metadata.uid.startswith(_PREFIX)
+    return pod.metadata.uid.startswith(_PLACEHOLDER_UID_PREFIX)
 
 
 class _NominatedPodPlaceholder(Struct, eq=False):
@@ -57,7 +57,7 @@ class Nominations:
         if self.nominated_node(uid) == node:
             return
         self.remove_nomination(uid)
-        stand_in = replace(pod, metadata=replace(pod.metadata, uid=f"{_PREFIX}{uid}"))
+        stand_in = replace(pod, metadata=replace(pod.metadata, uid=f"{_PLACEHOLDER_UID_PREFIX}{uid}"))
         nomination = self._by_uid[uid] = _NominatedPodPlaceholder(stand_in, node)
         priority = pod.spec.priority or 0
         self._by_priority.setdefault(priority, {})[uid] = nomination

@@ -24,11 +24,11 @@ from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status, unresolvable
 from kube.scheduler.trial import PreemptionDryRun
 
-EXPLAIN: Final = "scheduler.kube-actors.dev/explain"
-"""If a pod has this annotation, the scheduler explains its choice of node in the pod's ``DECISION``
+EXPLAIN_ANNOTATION: Final = "scheduler.kube-actors.dev/explain"
+"""If a pod has this annotation, the scheduler explains its choice of node in the pod's ``DECISION_ANNOTATION``
 annotation.
 """
-DECISION: Final = "scheduler.kube-actors.dev/decision"
+DECISION_ANNOTATION: Final = "scheduler.kube-actors.dev/decision"
 _CACHE_SIZE: Final = 64
 """The maximum number of pod signatures for which each profile caches an evaluation."""
 
@@ -202,15 +202,15 @@ class SchedulingCycle:
         node_name: str,
         extend: "Callable[[Explanation], Explanation] | None" = None,
     ) -> PlacementResult | RejectionResult:
-        """Assumes the pod on the node and runs the Reserve and Permit plugins. If the pod has the ``EXPLAIN``
+        """Assumes the pod on the node and runs the Reserve and Permit plugins. If the pod has the ``EXPLAIN_ANNOTATION``
         annotation, ``extend`` is called to add the extenders' results to the explanation.
         """
         pod, framework = info.pod, self.framework
-        if EXPLAIN in pod.metadata.annotations:
+        if EXPLAIN_ANNOTATION in pod.metadata.annotations:
             reasons = self.explain(pod)
             if extend is not None:
                 reasons = extend(reasons)
-            state = replace(state, annotations={DECISION: summarize_choice(reasons, node_name)})
+            state = replace(state, annotations={DECISION_ANNOTATION: summarize_choice(reasons, node_name)})
         self.cache.assume(pod, info.facts, node_name)
         if not framework.reserve and not framework.permit:
             return PlacementResult(node_name, state, {})

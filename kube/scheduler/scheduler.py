@@ -38,7 +38,7 @@ from kube.scheduler.instructions import (
     truncate_event_message,
 )
 from kube.scheduler.nominations import Nominations
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import QueuedPod
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF, SchedulingQueue
 from kube.scheduler.schedule_one import (
@@ -63,7 +63,7 @@ class Scheduler:
         rng: random.Random,
         *,
         profiles: Sequence[Profile] = (Profile(),),
-        registry: Mapping[str, PluginFactory] = IN_TREE,
+        registry: Mapping[str, PluginFactory] = IN_TREE_PLUGINS,
         client: TypedClient | None = None,
         lister: ListerOf = lambda _: Lister(),
         extenders: "SchedulerExtenderClients | None" = None,

@@ -26,14 +26,14 @@ from kube.sdk.client import Client
 from kube.shake.core.report import shorten_go_stack_traces
 from kube.shake.settings import Command, ShakeSetupError
 
-RESTARTED: Final = "-- started again --"
+RESTART_LOG_MARKER: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
-_TRACE_BYTES: Final = 512 * 1024
+_MAX_LOG_READ_BYTES: Final = 512 * 1024
 """How many bytes of the log to read. The limit is large because a crashing Go program prints the stacks of
 all its goroutines.
 """
 _CANCEL_SECONDS: Final = 5.0
-_WRITE_SECONDS: Final = 0.005
+_SIMULATED_WRITE_LATENCY_SECONDS: Final = 0.005
 """Simulated network latency for writes by async functions. Without it, an endless write loop would stop
 virtual time from advancing.
 """
@@ -85,7 +85,7 @@ class SubprocessProgram:
     async def start(self) -> None:
         with self._output.open("ab", buffering=0) as output:
             if output.tell():
-                output.write(f"{RESTARTED}\n".encode())
+                output.write(f"{RESTART_LOG_MARKER}\n".encode())
             try:
                 self._process = await start_process(
                     *self._words,
@@ -135,8 +135,10 @@ class SubprocessProgram:
 
     def read_output_tail(self) -> str:
         with self._output.open("rb") as output:
-            output.seek(max(output.seek(0, os.SEEK_END) - _TRACE_BYTES, 0))
-            return shorten_go_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
+            output.seek(max(output.seek(0, os.SEEK_END) - _MAX_LOG_READ_BYTES, 0))
+            return shorten_go_stack_traces(output.read(_MAX_LOG_READ_BYTES).decode(errors="replace"))[
+                -_TAIL_BYTES:
+            ]
 
 
 def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
@@ -174,7 +176,7 @@ class _KillableTransport(LocalTransport):
 
     async def call(self, request: Request) -> Any:
         if request.verb in WRITES:
-            await asyncio.sleep(_WRITE_SECONDS)
+            await asyncio.sleep(_SIMULATED_WRITE_LATENCY_SECONDS)
         await self._raise_if_killed()
         return await super().call(request)
 

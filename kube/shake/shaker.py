@@ -24,7 +24,7 @@ from kube.shake.core.judge import (
     find_new_differences_after_fault,
     find_new_rbac_denials,
 )
-from kube.shake.core.machine import GAVE_UP
+from kube.shake.core.machine import HIDDEN_STATE_TIMEOUT_MESSAGE
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
@@ -38,7 +38,7 @@ from kube.shake.core.oracles import (
 )
 from kube.shake.core.pace import drop_premature_runs, has_longer_polling_period, slowest_operator_timing
 from kube.shake.core.plan import (
-    NO_OLD_STATES,
+    NO_STALE_LISTS_SKIP_REASON,
     FaultTrialPlan,
     PlannedFault,
     filter_and_shard_plan,
@@ -66,12 +66,12 @@ from kube.shake.trial import (
     run_cluster,
 )
 
-_ATTEMPTS: Final = 5
+_MAX_ATTEMPTS_ON_LEASE_LOSS: Final = 5
 _NO_STALE_TRIAL_NOTE: Final = (
     "There was no stale trial, because the operator never lists with resourceVersion=0. Informers of client-go 0.35 and later "
     "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
 )
-_LOST_LEASE: Final = re.compile(r"leader ?election lost")
+_LOST_LEASE_LOG_PATTERN: Final = re.compile(r"leader ?election lost")
 """The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
 
 
@@ -132,7 +132,7 @@ class ShakeRunner:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
-            if NO_OLD_STATES in self.result.left_out and not self._settings.only:
+            if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
             if self._refused is None or self.result.planned:
@@ -273,7 +273,7 @@ class ShakeRunner:
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
         elif fault.action == "hide":
             async with self._open_trial(fault) as trial:
-                fault = replace(fault, is_brief=(await trial.run()).failure == GAVE_UP)
+                fault = replace(fault, is_brief=(await trial.run()).failure == HIDDEN_STATE_TIMEOUT_MESSAGE)
         async with self._open_trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
@@ -414,7 +414,9 @@ class ShakeRunner:
     ) -> RecordedRun:
         _, run = await self._run_with_lease_retries(fault, test, is_patient=is_patient)
         return (
-            await self._run_trial(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
+            await self._run_trial(replace(fault, is_brief=True))
+            if fault and run.failure == HIDDEN_STATE_TIMEOUT_MESSAGE
+            else run
         )
 
     async def _run_with_lease_retries(
@@ -425,14 +427,14 @@ class ShakeRunner:
 
         The run is retried if the operator lost its Lease, which can happen when the host stalls.
         """
-        for _ in range(_ATTEMPTS):
+        for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
                 run = await trial.run(number)
                 is_refused_lease = any(" leases." in each for each in run.refusals)
-                if not (run.failure and _LOST_LEASE.search(run.log)) or is_refused_lease:
+                if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or is_refused_lease:
                     return trial.build_baseline_failure_error(run), run
         raise ShakeSetupError(
-            f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
+            f"the operator has lost its Lease in {_MAX_ATTEMPTS_ON_LEASE_LOSS} runs in a row: if the machine is overloaded, give fewer --jobs"
         )
 
     async def _run_spec_change_experiment(

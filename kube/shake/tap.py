@@ -28,10 +28,17 @@ from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import FaultInjectionState
-from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, Fields, VolatileFieldMasks, format_path
+from kube.shake.core.masks import (
+    LEADER_ELECTION_ANNOTATION,
+    SUFFIX_LENGTH,
+    VERSION_BUMP_ANNOTATION,
+    Fields,
+    VolatileFieldMasks,
+    format_path,
+)
 from kube.shake.core.pace import OperatorTimingMeter
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
-from kube.why.secrets import printed_secret_forms
+from kube.why.secrets import collect_strings_to_redact
 
 T = TypeVar("T")
 
@@ -111,7 +118,7 @@ class RequestInterceptor:
 
     def record_secret_values(self, obj: object) -> None:
         if isinstance(obj, Secret):
-            self.secrets.update(printed_secret_forms([obj]))
+            self.secrets.update(collect_strings_to_redact([obj]))
 
     async def disturb(
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
@@ -153,7 +160,7 @@ class RequestInterceptor:
         resource, metadata = call.request.resource, getattr(call.request.body, "metadata", None)
         return (
             resource.kind == "Lease"
-            or LEADER in (getattr(metadata, "annotations", None) or ())
+            or LEADER_ELECTION_ANNOTATION in (getattr(metadata, "annotations", None) or ())
             or (resource.plural, call.request.namespace, call.name) in self.locks
         )
 
@@ -401,4 +408,4 @@ async def bump_resource_version(cluster: Cluster, resource: Resource, namespace:
     patch = partial(cluster.reader.patch, resource, name, namespace=namespace, type="merge")
     with suppress(NotFoundError):
         for value in ("", None):
-            await patch({"metadata": {"annotations": {TOUCH: value}}})
+            await patch({"metadata": {"annotations": {VERSION_BUMP_ANNOTATION: value}}})

@@ -24,8 +24,8 @@ from kube.controllers.nodeipam import default_cluster_cidr
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
 from kube.shake.core.machine import (
+    NEVER_SETTLES_MESSAGE,
     TEST_FAILS,
-    UNSETTLED,
     RunFailedError,
     TrialCommand,
     TrialStateMachine,
@@ -43,10 +43,10 @@ from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessP
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
 from kube.store.kv import prefix_end
-from kube.why.secrets import printed_secret_forms, redact
+from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
-_REGISTRY: Final = b"/registry/"
+_REGISTRY_KEY_PREFIX: Final = b"/registry/"
 
 
 class _PartialMetadata(msgspec.Struct):
@@ -216,7 +216,7 @@ class FaultInjectionTrial:
             await bump_resource_version(
                 self.cluster, self.cluster.reader.resource("namespaces"), "", "default"
             )
-        self._tap.secrets |= printed_secret_forms(await self.cluster.reader.list(Secret))
+        self._tap.secrets |= collect_strings_to_redact(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
         try:
             await self._operator.start()
@@ -315,7 +315,7 @@ class FaultInjectionTrial:
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)
 
     def _describe_failure(self, error: RunFailedError) -> str:
-        if error.failure == UNSETTLED:
+        if error.failure == NEVER_SETTLES_MESSAGE:
             latest = [write for write in self._injection.writes if write.changed][-20:]
             counts = Counter(
                 f"{each.verb} {each.ref} {', '.join(each.fields[:3])}".strip() for each in latest
@@ -344,7 +344,9 @@ class FaultInjectionTrial:
 
     async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
         tap, objects = self._tap, set[tuple[ObjectRef, bytes]]()
-        for stored in (await self.cluster.store.range(_REGISTRY, prefix_end(_REGISTRY))).kvs:
+        for stored in (
+            await self.cluster.store.range(_REGISTRY_KEY_PREFIX, prefix_end(_REGISTRY_KEY_PREFIX))
+        ).kvs:
             value = stored.value
             with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
                 head = _PARTIAL_OBJECT_DECODER.decode(value)
@@ -383,7 +385,7 @@ class FaultInjectionTrial:
         """Builds the error for a failed baseline run."""
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
-            f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == UNSETTLED)}"
+            f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == NEVER_SETTLES_MESSAGE)}"
             + format_section(
                 "The test's output",
                 self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],

@@ -66,14 +66,14 @@ class StateSnapshot(msgspec.Struct, frozen=True):
     removed_members: tuple[int, ...] = ()
 
 
-_COMPARE: dict[CompareResult, Callable[[Any, Any], bool]] = {
+_OPERATOR_BY_COMPARE_RESULT: dict[CompareResult, Callable[[Any, Any], bool]] = {
     CompareResult.EQUAL: operator.eq,
     CompareResult.GREATER: operator.gt,
     CompareResult.LESS: operator.lt,
     CompareResult.NOT_EQUAL: operator.ne,
 }
 
-_TARGET: dict[CompareTarget, Callable[[KeyValue], int | bytes]] = {
+_GETTER_BY_COMPARE_TARGET: dict[CompareTarget, Callable[[KeyValue], int | bytes]] = {
     CompareTarget.VERSION: attrgetter("version"),
     CompareTarget.CREATE: attrgetter("create_revision"),
     CompareTarget.MOD: attrgetter("mod_revision"),
@@ -206,13 +206,13 @@ class StateMachine:
         or lease of a missing key.
         """
         self._require_lease_exists(op.lease)
-        self._require_key_for_ignore_flags(op)
+        self._require_key_if_put_reuses_fields(op)
 
     def _require_lease_exists(self, lease: int) -> None:
         if lease and lease not in self.lessor:
             raise LeaseNotFoundError(lease)
 
-    def _require_key_for_ignore_flags(self, op: Put) -> None:
+    def _require_key_if_put_reuses_fields(self, op: Put) -> None:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
@@ -238,7 +238,7 @@ class StateMachine:
             if compare.target is CompareTarget.VALUE:
                 return False
             kvs = [_ABSENT]
-        target, holds = _TARGET[compare.target], _COMPARE[compare.result]
+        target, holds = _GETTER_BY_COMPARE_TARGET[compare.target], _OPERATOR_BY_COMPARE_RESULT[compare.result]
         return all(map(holds, map(target, kvs), repeat(compare.operand)))
 
     def _validate_txn_plan(self, plan: _TxnPlan) -> None:
@@ -255,7 +255,7 @@ class StateMachine:
         for op in plan.ops:
             if isinstance(op, Put):
                 if op.lease or op.ignore_value or op.ignore_lease:
-                    self._require_key_for_ignore_flags(op)
+                    self._require_key_if_put_reuses_fields(op)
                     self._require_lease_exists(op.lease)
                     if (op.ignore_value or op.ignore_lease) and op.key in deleted:
                         raise KeyNotFoundError(op.key)

@@ -44,7 +44,7 @@ class _ConfChange(msgspec.Struct, frozen=True, tag="ConfChange", array_like=True
     context: tuple[MemberInfo, ...] | None = None
 
 
-_Data: TypeAlias = Request | _ConfChange | None
+_EntryPayload: TypeAlias = Request | _ConfChange | None
 
 
 class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
@@ -52,12 +52,12 @@ class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
 
     term: int
     index: int
-    data: _Data = None
+    data: _EntryPayload = None
     size: int = 0
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_data = msgspec.msgpack.Decoder(_Data).decode
+_decode_data = msgspec.msgpack.Decoder(_EntryPayload).decode
 _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 
 

@@ -72,7 +72,7 @@ class ReplicaSlot:
 
     @property
     def term(self) -> int:
-        """This member's Raft term. For a stopped member, it is the term in its storage."""
+        """The member's Raft term. For a stopped member, it is the term in its storage."""
         return self.member.raft.term if self.member is not None else self.storage.hard_state.term
 
 

@@ -501,7 +501,7 @@ class Member:
                 result = self._apply_membership_change(data) if type(data) is ConfChange else apply(data)
                 proposal = pending.pop((term, entry.index), None) if pending else None
                 if kv.journal:
-                    watches.queue_journal_as_watch_events(None if proposal is None else proposal.notes)
+                    watches.queue_events_for_new_changes(None if proposal is None else proposal.notes)
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
@@ -541,7 +541,7 @@ class Member:
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
         self._snapshot_due = snapshot.index + self.config.snapshot_entries
         self.pruning = True
-        self._proposals.fail_through_index(snapshot.index)
+        self._proposals.fail_proposals_up_to_index(snapshot.index)
 
     def _compact_log(self) -> None:
         index = self.applied_index

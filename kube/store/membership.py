@@ -68,7 +68,7 @@ class MemberTable(msgspec.Struct, frozen=True):
         infos = {info.id: info for info in context}
         table = self
         for single in change.changes:
-            table = _CHANGES[single.type](table, single.node, infos)
+            table = _HANDLER_BY_CONF_CHANGE_TYPE[single.type](table, single.node, infos)
         return table
 
     def with_published_attributes(
@@ -149,7 +149,9 @@ class MemberTable(msgspec.Struct, frozen=True):
         return started >= (len(self.voters) + 1) // 2 + 1
 
 
-_CHANGES: dict[ConfChangeType, Callable[[MemberTable, int, Mapping[int, MemberInfo]], MemberTable]] = {
+_HANDLER_BY_CONF_CHANGE_TYPE: dict[
+    ConfChangeType, Callable[[MemberTable, int, Mapping[int, MemberInfo]], MemberTable]
+] = {
     ConfChangeType.ADD_NODE: lambda table, member, infos: table._add_member(member, infos, learner=False),  # noqa: SLF001  # MemberTable's own dispatch table
     ConfChangeType.ADD_LEARNER_NODE: lambda table, member, infos: table._add_member(  # noqa: SLF001  # MemberTable's own dispatch table
         member, infos, learner=True

@@ -90,7 +90,7 @@ class PendingProposals:
             proposal.term = 0
             self._retry(proposal)
 
-    def fail_through_index(self, index: int) -> None:
+    def fail_proposals_up_to_index(self, index: int) -> None:
         """Fails the proposals up to log index ``index`` with a timeout error. Their results are unknown,
         because a snapshot has replaced their log entries.
         """

@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from kube.testing.thread import KubeServer
     from kube.testing.watchdog import DeadlockWatchdog
 
-_REPORTS: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
+_FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
 """Config stash key: maps each active fixture's name to a function that describes its cluster."""
-_WATCHDOG: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
-_READ_MARKER: Final = pytest.StashKey[bool]()
+_WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
+_MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
 
 _EAGER_KUBECONFIG_MODULES: Final = (
     "kubernetes.config",
@@ -38,7 +38,7 @@ _EAGER_KUBECONFIG_MODULES: Final = (
 """Client library modules that read $KUBECONFIG only once, at import time, and so don't notice when a fixture
 changes it.
 """
-_BLOCKED: Final = (
+_BLOCKED_LOOP_MESSAGE: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
     "Its connection was closed. Use the fixture kube_server, which has a thread of its own, or make the call with "
     "await asyncio.to_thread(...)."
@@ -122,8 +122,10 @@ async def kube_cluster(
         _register_failure_report(request, describe_unready_workloads)
         with ExitStack() as parts:
             if cluster.url:
-                request.node.stash[_WATCHDOG] = parts.enter_context(DeadlockWatchdog(list_apiserver_sockets))
-                parts.callback(request.node.stash.__delitem__, _WATCHDOG)
+                request.node.stash[_WATCHDOG_STASH_KEY] = parts.enter_context(
+                    DeadlockWatchdog(list_apiserver_sockets)
+                )
+                parts.callback(request.node.stash.__delitem__, _WATCHDOG_STASH_KEY)
             yield cluster
 
 
@@ -159,19 +161,19 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
 
 
 def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
-    request.node.stash[_READ_MARKER] = True
+    request.node.stash[_MARKER_USED_STASH_KEY] = True
     marker = request.node.get_closest_marker("kube_cluster")
     return {"snapshot": snapshot, **({} if marker is None else marker.kwargs)}
 
 
 def _register_failure_report(request: pytest.FixtureRequest, report: Callable[[], str]) -> None:
-    reports, name = request.config.stash[_REPORTS], str(request.fixturename)
+    reports, name = request.config.stash[_FAILURE_REPORTS_STASH_KEY], str(request.fixturename)
     reports[name] = report
     request.addfinalizer(lambda: reports.pop(name))
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.stash[_REPORTS] = {}
+    config.stash[_FAILURE_REPORTS_STASH_KEY] = {}
     config.addinivalue_line(
         "markers",
         "kube_cluster(manifests=None, **settings): what the fixtures kube_server and kube_cluster apply at the start, "
@@ -214,8 +216,8 @@ def _explain_deadlock_on_error(item: pytest.Item) -> Generator[None, None, None]
 
 def _describe_deadlock(item: pytest.Item) -> str:
     """Returns a description of the deadlock that the watchdog broke, or an empty string."""
-    stack = item.stash[_WATCHDOG].stack if _WATCHDOG in item.stash else ""
-    return stack and f"{_BLOCKED}\nThe loop was blocked here:\n{stack}"
+    stack = item.stash[_WATCHDOG_STASH_KEY].stack if _WATCHDOG_STASH_KEY in item.stash else ""
+    return stack and f"{_BLOCKED_LOOP_MESSAGE}\nThe loop was blocked here:\n{stack}"
 
 
 def _unused_marker_reason(item: pytest.Item) -> str:
@@ -226,7 +228,7 @@ def _unused_marker_reason(item: pytest.Item) -> str:
     if closest is None:
         return ""
     own = [marker for marker in item.own_markers if marker.name == "kube_cluster"]
-    if _READ_MARKER not in item.stash:
+    if _MARKER_USED_STASH_KEY not in item.stash:
         if "kube_kubeconfig" in getattr(item, "fixturenames", ()):
             return "all tests share the cluster of kube_kubeconfig; use the fixture kube_server instead"
         return "the test uses neither the fixture kube_server nor kube_cluster" if own else ""
@@ -239,7 +241,7 @@ def _unused_marker_reason(item: pytest.Item) -> str:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
     if result.failed and result.when != "teardown":
-        for name, report in item.config.stash[_REPORTS].items():
+        for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
             if name != "kube_kubeconfig" or name in getattr(item, "fixturenames", ()):
                 try:
                     text = report()

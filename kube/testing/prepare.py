@@ -11,9 +11,9 @@ from urllib.parse import quote
 from kube.actors.snapshots.snapshot import Snapshot
 from kube.testing.thread import KubeServer
 
-_WAIT_SECONDS: Final = 3600
+_LOCK_TIMEOUT_SECONDS: Final = 3600
 _QUIET_SECONDS: Final = 0.2
-_ONLY_FOR_THE_ORIGINAL: Final = ("data_dir", "manifests", "nodes", "snapshot", "store")
+_NON_INHERITED_SETTINGS: Final = ("data_dir", "manifests", "nodes", "snapshot", "store")
 
 
 class Prepare:
@@ -36,7 +36,7 @@ class Prepare:
             )
         file = self._folder / f"{quote(name, safe='')}.snapshot"
         # Use SQLite as a file lock, because it is portable and is released when the process exits.
-        with closing(sqlite3.connect(file.with_suffix(".lock"), timeout=_WAIT_SECONDS)) as lock:
+        with closing(sqlite3.connect(file.with_suffix(".lock"), timeout=_LOCK_TIMEOUT_SECONDS)) as lock:
             lock.execute("BEGIN EXCLUSIVE")
             if not file.exists():
                 with KubeServer(**settings) as server:
@@ -44,5 +44,5 @@ class Prepare:
                         steps(server)
                     server.settled(_QUIET_SECONDS)
                     server.snapshot().save(file)
-        unsaved = {key: value for key, value in settings.items() if key not in _ONLY_FOR_THE_ORIGINAL}
+        unsaved = {key: value for key, value in settings.items() if key not in _NON_INHERITED_SETTINGS}
         return Snapshot(Snapshot.load(file).contents, unsaved=unsaved)

@@ -10,15 +10,15 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, Self
 
-PERIOD: Final = 0.1
+CHECK_INTERVAL_SECONDS: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
 """The watchdog closes the waiting connections after this many checks have found the event loop still blocked
 and a request waiting.
 """
-_DEBUGGERS: Final = ("bdb.py", "pydevd.py")
+_DEBUGGER_FILE_NAMES: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
-_FRAMES: Final = 12
+_MAX_REPORTED_FRAMES: Final = 12
 """The number of innermost stack frames to report."""
 
 
@@ -50,7 +50,7 @@ class DeadlockWatchdog:
         while not self._ended.is_set():
             answered, checks = threading.Event(), 0
             self._loop.call_soon_threadsafe(answered.set)
-            while not self._ended.wait(PERIOD) and not answered.is_set():
+            while not self._ended.wait(CHECK_INTERVAL_SECONDS) and not answered.is_set():
                 ready = self._sockets_with_requests()
                 checks += bool(ready)
                 if ready and checks >= MAX_BLOCKED_CHECKS:
@@ -58,8 +58,8 @@ class DeadlockWatchdog:
 
     def _break_deadlock(self, ready: list[socket.socket]) -> None:
         frames = traceback.extract_stack(sys._current_frames()[self._watched])  # noqa: SLF001  # a documented function
-        if not any(frame.filename.endswith(_DEBUGGERS) for frame in frames):
-            self.stack = self.stack or "".join(traceback.format_list(frames[-_FRAMES:]))
+        if not any(frame.filename.endswith(_DEBUGGER_FILE_NAMES) for frame in frames):
+            self.stack = self.stack or "".join(traceback.format_list(frames[-_MAX_REPORTED_FRAMES:]))
             for each in ready:
                 _force_socket_disconnect(each)
 

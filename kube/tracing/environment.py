@@ -13,17 +13,20 @@ from msgspec import Struct
 
 from kube.base.logging import get_logger
 
-_PREFIXES: Final = ("OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_")
+_OTLP_ENV_PREFIXES: Final = ("OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_")
 """Environment variable prefixes, in order of precedence."""
-_ATTRIBUTES: Final = "OTEL_RESOURCE_ATTRIBUTES"
-_USED: Final = frozenset(
-    (_ATTRIBUTES, *(prefix + name for prefix in _PREFIXES for name in ("HEADERS", "TIMEOUT", "COMPRESSION")))
+_RESOURCE_ATTRIBUTES_ENV_VAR: Final = "OTEL_RESOURCE_ATTRIBUTES"
+_SUPPORTED_ENV_VARS: Final = frozenset(
+    (
+        _RESOURCE_ATTRIBUTES_ENV_VAR,
+        *(prefix + name for prefix in _OTLP_ENV_PREFIXES for name in ("HEADERS", "TIMEOUT", "COMPRESSION")),
+    )
 )
-_HEADER: Final = re.compile(r"[0-9A-Za-z_.-]+=[ -~]*")
+_HEADER_PATTERN: Final = re.compile(r"[0-9A-Za-z_.-]+=[ -~]*")
 """Matches a header that is valid in both HTTP and gRPC."""
-_ATTRIBUTE: Final = re.compile(r"[^=]+=.*", re.DOTALL)
-_MILLISECONDS: Final = re.compile(r"[1-9][0-9]{0,8}")
-_COMPRESSION: Final = re.compile(r"gzip|none")
+_ATTRIBUTE_PATTERN: Final = re.compile(r"[^=]+=.*", re.DOTALL)
+_MILLISECONDS_PATTERN: Final = re.compile(r"[1-9][0-9]{0,8}")
+_COMPRESSION_PATTERN: Final = re.compile(r"gzip|none")
 
 log = get_logger(__name__)
 
@@ -45,11 +48,11 @@ def read_export_settings(environ: Mapping[str, str]) -> ExportSettings:
     a warning.
     """
     given = {name: value.strip() for name, value in environ.items() if name.startswith("OTEL_") and value}
-    if unused := sorted(given.keys() - _USED):
+    if unused := sorted(given.keys() - _SUPPORTED_ENV_VARS):
         log.warning("these variables have no effect on the cluster's traces", variables=", ".join(unused))
 
     def find_variable_name(suffix: str) -> str:
-        return next((prefix + suffix for prefix in _PREFIXES if prefix + suffix in given), "")
+        return next((prefix + suffix for prefix in _OTLP_ENV_PREFIXES if prefix + suffix in given), "")
 
     def get_valid_value(suffix: str, valid: re.Pattern[str], expected: str) -> str:
         name = find_variable_name(suffix)
@@ -58,13 +61,13 @@ def read_export_settings(environ: Mapping[str, str]) -> ExportSettings:
             return ""
         return given.get(name, "")
 
-    headers = _parse_key_value_list(given, find_variable_name("HEADERS"), _HEADER)
-    timeout = get_valid_value("TIMEOUT", _MILLISECONDS, "a positive number of milliseconds")
+    headers = _parse_key_value_list(given, find_variable_name("HEADERS"), _HEADER_PATTERN)
+    timeout = get_valid_value("TIMEOUT", _MILLISECONDS_PATTERN, "a positive number of milliseconds")
     return ExportSettings(
         headers={name.lower(): text for name, text in headers.items()},
-        resource_attributes=_parse_key_value_list(given, _ATTRIBUTES, _ATTRIBUTE),
+        resource_attributes=_parse_key_value_list(given, _RESOURCE_ATTRIBUTES_ENV_VAR, _ATTRIBUTE_PATTERN),
         timeout=int(timeout) / 1000 if timeout else DEFAULTS.timeout,
-        gzip=get_valid_value("COMPRESSION", _COMPRESSION, "gzip or none") == "gzip",
+        gzip=get_valid_value("COMPRESSION", _COMPRESSION_PATTERN, "gzip or none") == "gzip",
     )
 
 

@@ -26,7 +26,7 @@ MAX_BYTES: Final = 16 << 20
 """The limit on the total bytes of the strings in buffered spans. It is needed because clients control some of
 the strings, such as paths and user agents.
 """
-BATCH: Final = 512
+MAX_SPANS_PER_BATCH: Final = 512
 DELAY: Final = 1.0
 """Seconds to wait after the first span before sending, so that a batch can fill."""
 MAX_RETRY_AFTER: Final = 600.0
@@ -66,7 +66,7 @@ class SpanExporter:
             return
         self._waiting.append(span)
         self._bytes += _span_string_bytes(span)
-        if len(self._waiting) == BATCH:
+        if len(self._waiting) == MAX_SPANS_PER_BATCH:
             self._full.set()
         if self._sending is None:
             self._start_export_task(DELAY)
@@ -80,7 +80,7 @@ class SpanExporter:
         await _wait_for_event_or_timeout(delay, self._full)
         while True:
             self._full.clear()
-            batch = tuple(islice(self._waiting, BATCH))
+            batch = tuple(islice(self._waiting, MAX_SPANS_PER_BATCH))
             try:
                 self._log_export_failure_once(
                     await self._receiver.send(encode_export_request(batch, self._resource_attributes))

@@ -15,11 +15,11 @@ from kube.base.wire.protowire import (
 from kube.tracing.context import SpanContext
 from kube.tracing.tracer import Span
 
-_SERVERS: Final = ("apiserver", "etcd")
+_SERVER_SPAN_SERVICES: Final = ("apiserver", "etcd")
 """The services whose spans have kind SERVER, because they handle requests. All other services react to watch events."""
-_INTERNAL: Final = 1
-_SERVER: Final = 2
-_ERROR: Final = 2
+_SPAN_KIND_INTERNAL: Final = 1
+_SPAN_KIND_SERVER: Final = 2
+_STATUS_CODE_ERROR: Final = 2
 
 
 def encode_export_request(spans: Iterable[Span], resource_attributes: Mapping[str, str]) -> bytes:
@@ -41,12 +41,14 @@ def _encode_span(span: Span) -> bytes:
         _encode_ids(span.context),
         encode_bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
         _encode_string(5, span.name),
-        encode_number_field(6, _SERVER if span.service in _SERVERS else _INTERNAL),
+        encode_number_field(
+            6, _SPAN_KIND_SERVER if span.service in _SERVER_SPAN_SERVICES else _SPAN_KIND_INTERNAL
+        ),
         field_tag(7, FIXED64) + pack("<Q", span.start),
         field_tag(8, FIXED64) + pack("<Q", span.end),
         _encode_attributes(9, span.attributes),
         encode_bytes_field(13, _encode_ids(span.link)) if span.link is not None else b"",
-        encode_bytes_field(15, _encode_string(2, span.error) + encode_number_field(3, _ERROR))
+        encode_bytes_field(15, _encode_string(2, span.error) + encode_number_field(3, _STATUS_CODE_ERROR))
         if span.error
         else b"",
     ]

@@ -15,9 +15,9 @@ from kube.base.wire.protowire import Value, WireError, iter_fields
 from kube.tracing.configuration import is_http_endpoint
 from kube.tracing.environment import DEFAULTS, ExportSettings
 
-_RETRY_INFO: Final = b"type.googleapis.com/google.rpc.RetryInfo"
-_PATH: Final = "/v1/traces"
-_METHOD: Final = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
+_RETRY_INFO_TYPE_URL: Final = b"type.googleapis.com/google.rpc.RetryInfo"
+_HTTP_EXPORT_PATH: Final = "/v1/traces"
+_GRPC_EXPORT_METHOD: Final = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 _RETRYABLE_STATUS: Final = (429, 502, 503, 504)
 _RETRYABLE_CODES: Final = (
     "CANCELLED",
@@ -62,7 +62,7 @@ class HTTPReceiver:
         self._aiohttp = aiohttp
         self._settings = settings
         base = endpoint.rstrip("/")
-        self._url = base if base.endswith(_PATH) else f"{base}{_PATH}"
+        self._url = base if base.endswith(_HTTP_EXPORT_PATH) else f"{base}{_HTTP_EXPORT_PATH}"
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, request: bytes) -> str:
@@ -119,7 +119,7 @@ class GRPCReceiver:
             compression = self._grpc.Compression.Gzip if self._settings.gzip else None
             self._channel = self._grpc.aio.insecure_channel(self._endpoint, compression=compression)
         try:
-            response: bytes = await self._channel.unary_unary(_METHOD)(
+            response: bytes = await self._channel.unary_unary(_GRPC_EXPORT_METHOD)(
                 request, timeout=self._settings.timeout, metadata=self._metadata
             )
         except self._grpc.aio.AioRpcError as error:
@@ -158,7 +158,7 @@ def _parse_grpc_retry_delay(status: Any) -> float:
 
     with suppress(WireError, TypeError):
         for detail in (decode_message(value) for number, value in iter_fields(status) if number == 3):
-            if detail.get(1) == _RETRY_INFO:
+            if detail.get(1) == _RETRY_INFO_TYPE_URL:
                 duration = decode_message(decode_message(detail.get(2)).get(1))
                 return float(duration.get(1, 0) + duration.get(2, 0) / 1e9)
     return 0.0

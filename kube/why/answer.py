@@ -25,7 +25,7 @@ from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
 from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
 from kube.why.findings import collect_findings
-from kube.why.secrets import printed_secret_forms, redact
+from kube.why.secrets import collect_strings_to_redact, redact
 from kube.why.workloads import KINDS, Workload, explain_workload, find_workload_resource
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ ReadLog = Callable[[Pod, str, bool], Awaitable[str]]
 """Returns the last lines of a container's log. The arguments are the pod, the container name, and whether to
 read the previous run.
 """
-_LOGS: Final = 2
+_MAX_CONTAINER_LOGS: Final = 2
 """The maximum number of containers whose logs are read."""
 
 
@@ -182,7 +182,7 @@ async def _explain_pod(
         for name in (pod_pvc_names(pod) if not pod.spec.node_name else ())
         if name
     }
-    for container, is_previous in islice(_iter_failed_containers(pod), _LOGS):
+    for container, is_previous in islice(_iter_failed_containers(pod), _MAX_CONTAINER_LOGS):
         if read_log is not None:
             text = await read_or_none(read_log(pod, container, is_previous))
             logs[container] = tuple((text or "").splitlines())
@@ -228,7 +228,7 @@ async def _redact_findings(client: TypedClient, pod: Pod, found: tuple[Finding, 
     for name in sorted(set(filter(None, pod_secret_names(pod)))) if found else ():
         with suppress(ApiError):  # the user may be allowed to read logs but not Secrets
             secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
-    hide = partial(redact, secrets=printed_secret_forms(secrets))
+    hide = partial(redact, secrets=collect_strings_to_redact(secrets))
     return tuple(replace(each, text=hide(each.text), lines=tuple(map(hide, each.lines))) for each in found)
 
 

@@ -15,8 +15,10 @@ from kube.cri.simulated.behaviour import has_readiness_annotation
 from kube.why.ended import describe_termination
 from kube.why.evidence import Finding, PodEvidence
 
-_MISSING: Final = re.compile(r'(secret|configmap|persistentvolumeclaim) "([^"]+)" not found', re.IGNORECASE)
-_KINDS: Final = {
+_MISSING_OBJECT_PATTERN: Final = re.compile(
+    r'(secret|configmap|persistentvolumeclaim) "([^"]+)" not found', re.IGNORECASE
+)
+_KIND_BY_LOWERCASE_NAME: Final = {
     "secret": "Secret",
     "configmap": "ConfigMap",
     "persistentvolumeclaim": "PersistentVolumeClaim",
@@ -30,7 +32,7 @@ _SETUP_FAILURE_REASONS: Final = (
     "FailedSync",
 )
 """Event reasons that explain why a pod's containers can't be created yet."""
-_ADVICE: Final = {
+_ADVICE_BY_WAITING_REASON: Final = {
     "ErrImageNeverPull": "Bring the image to the node, or allow pulls with imagePullPolicy: IfNotPresent.",
     "InvalidImageName": "Correct the name of the image.",
     "ErrImagePull": "Check the name and the tag of the image, and the credentials for its registry.",
@@ -160,7 +162,7 @@ def _explain_waiting_container(
         return _explain_container_creating(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
-    advice = _missing_object_advice(said) or _ADVICE.get(reason, "")
+    advice = _missing_object_advice(said) or _ADVICE_BY_WAITING_REASON.get(reason, "")
     if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
         if _node_has_image(evidence, container.image):
             text += (
@@ -199,10 +201,10 @@ def _ensure_trailing_period(message: str) -> str:
 
 
 def _missing_object_advice(message: str) -> str:
-    found = _MISSING.search(message)
+    found = _MISSING_OBJECT_PATTERN.search(message)
     if found is None:
         return ""
-    return f"Create the {_KINDS[found[1].lower()]} {found[2]}. The pod then starts automatically."
+    return f"Create the {_KIND_BY_LOWERCASE_NAME[found[1].lower()]} {found[2]}. The pod then starts automatically."
 
 
 def _explain_probe_failure(evidence: PodEvidence, container: Container, kind: str, probe: Probe) -> Finding:

@@ -23,7 +23,7 @@ from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import describe_plugin_error
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME, Profile
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.scheduler import Scheduler
 from kube.why.history import UnboundPodState, find_state_before_binding, find_state_before_nomination
 from kube.why.replay import SchedulerReplay
@@ -32,10 +32,10 @@ if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
 
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
-CHOSEN_BY_CREATOR: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
+PRESET_NODE_NAME_MESSAGE: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
 _COST_PER_NODE: Final = 120
 """The cost of explaining one node, in ``kube.base.cost`` units."""
-_INSUFFICIENT: Final = "Insufficient "
+_INSUFFICIENT_REASON_PREFIX: Final = "Insufficient "
 _HISTORY_LOST_NOTE: Final = (
     "The server no longer has the state in which the pod got its node, so {} one is shown."
 )
@@ -88,7 +88,7 @@ async def explain_scheduling(
         if unbound is None:
             notes.append(_HISTORY_LOST_NOTE.format("the present"))
         elif unbound.pod is None:
-            return SchedulingDecision(Explanation((), (), {}, CHOSEN_BY_CREATOR), node, "")
+            return SchedulingDecision(Explanation((), (), {}, PRESET_NODE_NAME_MESSAGE), node, "")
         else:
             pod, version = unbound.pod, unbound.resource_version
     plugins, unknown = _get_scheduler_plugins(pod.spec.scheduler_name, configuration)
@@ -196,7 +196,9 @@ def _get_scheduler_plugins(
         f"The plugins of the scheduler {name} are unknown, so the default ones are shown. --scheduler-config names "
         "the file with its configuration."
     )
-    return ((Profile(scheduler_name=name),), IN_TREE), [] if name == DEFAULT_SCHEDULER_NAME else [note]
+    return ((Profile(scheduler_name=name),), IN_TREE_PLUGINS), [] if name == DEFAULT_SCHEDULER_NAME else [
+        note
+    ]
 
 
 def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tuple[ResourceShortage, ...]:
@@ -205,10 +207,10 @@ def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) ->
         return ()
     columns, requests = scheduler.cache.columns, scheduler.cache.facts.get_scheduling_properties(pod).requests
     lacking = {
-        reason.removeprefix(_INSUFFICIENT)
+        reason.removeprefix(_INSUFFICIENT_REASON_PREFIX)
         for status in explanation.nodes_by_rejection()
         for reason in status.reasons
-        if reason.startswith(_INSUFFICIENT)
+        if reason.startswith(_INSUFFICIENT_REASON_PREFIX)
     }
     found = []
     for name in sorted(lacking & requests.keys()):

@@ -19,9 +19,9 @@ _EVICTION_REASONS: Final = (
     "TaintManagerEviction",
 )
 """Event reasons that explain an eviction."""
-_CANCELLED: Final = "Cancelling"
+_CANCELLED_EVICTION_PREFIX: Final = "Cancelling"
 """The message prefix of an eviction event that reports a cancelled eviction."""
-_BY_OWNER: Final = "SuccessfulDelete"
+_DELETED_BY_OWNER_REASON: Final = "SuccessfulDelete"
 _FIRST_EVENT_REASONS: Final = ("FailedScheduling", "Scheduled")
 """The event reasons that mark the start of a pod's life. Older events belong to an earlier pod with the same
 name.
@@ -37,11 +37,17 @@ async def explain_deletion(client: TypedClient, name: str, namespace: str, now: 
 
     try:
         own = await list_events(f"involvedObject.kind=Pod,involvedObject.name={fields.escape_value(name)}")
-        by_owner = [each for each in await list_events(f"reason={_BY_OWNER}") if name in each.message.split()]
+        by_owner = [
+            each
+            for each in await list_events(f"reason={_DELETED_BY_OWNER_REASON}")
+            if name in each.message.split()
+        ]
     except ApiError:
         return ()
     causes = [
-        each for each in own if each.reason in _EVICTION_REASONS and not each.message.startswith(_CANCELLED)
+        each
+        for each in own
+        if each.reason in _EVICTION_REASONS and not each.message.startswith(_CANCELLED_EVICTION_PREFIX)
     ]
     if not (causes or by_owner or own):
         return ()

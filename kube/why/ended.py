@@ -23,12 +23,12 @@ _SHELL_EXIT_CODES: Final = {
     126: (", which means that the command can't be executed", "Make the file executable, or correct the command."),
     127: (", which means that the command was not found", "Correct the command, or use an image that has it."),
 }  # fmt: skip
-_PROBES: Final = ("liveness", "startup")
+_RESTARTING_PROBE_TYPES: Final = ("liveness", "startup")
 _KUBELET_STOP_SIGNALS: Final = (9, 15)
 """The signals that the kubelet uses to stop a container whose probe has failed."""
 
 
-_DELAY: Final = 2.0
+_MAX_EVENT_LAG_SECONDS: Final = 2.0
 """Seconds by which an event's timestamp may lag behind what it reports."""
 
 
@@ -47,7 +47,7 @@ def describe_termination(
             f"it was killed because it used more than its memory limit of {limit} (OOMKilled)",
             "Raise resources.limits.memory, or let the program use less.",
         )
-    for probe in _PROBES:
+    for probe in _RESTARTING_PROBE_TYPES:
         killed = evidence.find_last_event("Killing", container=name, text=f"failed {probe} probe")
         if killed is not None and _happened_during_run(killed, end):
             unhealthy = evidence.find_last_event(
@@ -77,7 +77,7 @@ def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> st
     """Returns the type of the probe that killed an earlier run of the container, or "". This is a fallback
     for when the kubelet's rate limit has dropped the Event for the latest run.
     """
-    for probe in _PROBES:
+    for probe in _RESTARTING_PROBE_TYPES:
         if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:
             return probe
     return ""
@@ -87,4 +87,6 @@ def _happened_during_run(event: Event, end: ContainerStateTerminated) -> bool:
     """Returns whether the event happened during the container run whose termination state is ``end``."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
     seen = event_last_seen_time(event)
-    return (started is None or seen >= started) and (finished is None or seen <= finished + _DELAY)
+    return (started is None or seen >= started) and (
+        finished is None or seen <= finished + _MAX_EVENT_LAG_SECONDS
+    )

@@ -19,7 +19,7 @@ from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, event_last_seen_time
-from kube.why.secrets import printed_secret_forms, redact
+from kube.why.secrets import collect_strings_to_redact, redact
 from kube.why.workloads import KINDS
 
 HEIGHT: Final = 24
@@ -31,7 +31,7 @@ _MAX_ITEMS: Final = 3
 """The maximum number of warnings, dependents or names shown for one object."""
 _HEALTH_CONDITIONS: Final = ("Ready", "Available", "Established")
 """The condition types that are True on a healthy object."""
-_BUILT_IN: Final = (
+_CHECKED_BUILT_IN_RESOURCES: Final = (
     *("nodes", "deployments", "statefulsets", "daemonsets", "jobs", "replicasets", "replicationcontrollers"),
     *("pods", "persistentvolumeclaims", "namespaces", "customresourcedefinitions"),
 )
@@ -132,7 +132,7 @@ class _UnreadyReportBuilder:
 
     async def list_unready_objects(self) -> list[Any]:
         table = self._client.resources
-        rows = [row for plural in _BUILT_IN for row in table.resolve(plural)[:1]]
+        rows = [row for plural in _CHECKED_BUILT_IN_RESOURCES for row in table.resolve(plural)[:1]]
         rows += (row for row in table.list_storage_version_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
         return [each for row in rows for each in await self._list_objects_of_kind(row) if not _is_ready(each)]
@@ -216,7 +216,7 @@ class _UnreadyReportBuilder:
         """Renders the report so that it fits on one screen. An object's description is shortened if
         necessary, so that the next few objects get at least a line each.
         """
-        secrets = printed_secret_forms(self._secrets)
+        secrets = collect_strings_to_redact(self._secrets)
         lines: list[str] = []
         for number, block in enumerate(self.blocks):
             later = len(self.blocks) - number - 1 + self.omitted

@@ -8,10 +8,10 @@ from typing import Final
 
 from kube.api.types.core_v1 import Secret
 
-HIDDEN: Final = "***"
+REDACTED_PLACEHOLDER: Final = "***"
 
 
-def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
+def collect_strings_to_redact(secrets: Iterable[Secret]) -> set[str]:
     """Returns the strings that would reveal a Secret value in output. These are the value in base64, and each
     of its lines as plain text, as JSON and as a Python bytes literal.
     """
@@ -31,11 +31,11 @@ def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
 
 
 def redact(text: str, secrets: Collection[str]) -> str:
-    """Replaces the ``secrets`` (see ``printed_secret_forms``) with asterisks. Very short values are replaced
+    """Replaces the ``secrets`` (see ``collect_strings_to_redact``) with asterisks. Very short values are replaced
     only where they form a whole word.
 
     Call this before truncating the text, or part of a value could remain visible.
     """
     found = sorted((each for each in secrets if each in text), key=len, reverse=True)
     patterns = (re.escape(each) if len(each) > 3 else rf"(?<!\w){re.escape(each)}(?!\w)" for each in found)
-    return re.sub("|".join(patterns), HIDDEN, text) if found else text
+    return re.sub("|".join(patterns), REDACTED_PLACEHOLDER, text) if found else text

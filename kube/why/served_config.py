@@ -7,7 +7,7 @@ import msgspec
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.scheduler.config.load import SchedulerConfiguration, load_scheduler_config
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 
 
 async def fetch_scheduler_config(
@@ -21,9 +21,11 @@ async def fetch_scheduler_config(
         own: set[str] = set()
         for profile in tree["profiles"]:
             for plugins in profile["plugins"].values():
-                own |= {each["name"] for each in plugins["enabled"]} - IN_TREE.keys()
-                plugins["enabled"] = [each for each in plugins["enabled"] if each["name"] in IN_TREE]
-            profile["pluginConfig"] = [each for each in profile["pluginConfig"] if each["name"] in IN_TREE]
+                own |= {each["name"] for each in plugins["enabled"]} - IN_TREE_PLUGINS.keys()
+                plugins["enabled"] = [each for each in plugins["enabled"] if each["name"] in IN_TREE_PLUGINS]
+            profile["pluginConfig"] = [
+                each for each in profile["pluginConfig"] if each["name"] in IN_TREE_PLUGINS
+            ]
         found = load_scheduler_config(tree)
     except (ApiError, ConfigurationError, ValueError, LookupError, TypeError):
         return None  # other API servers lack /configz or serve something else there

@@ -9,10 +9,10 @@ from msgspec import Struct
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.why.decision import ResourceShortage, SchedulingDecision
 
-NODES: Final = 3
+MAX_NODES_SHOWN: Final = 3
 """The number of nodes whose scores are shown, including the pod's node."""
-REASONS: Final = 6
-EXAMPLES: Final = 3
+MAX_REASONS_SHOWN: Final = 6
+MAX_EXAMPLE_NODES: Final = 3
 
 
 class PluginScores(Struct, frozen=True, rename="camel"):
@@ -61,14 +61,18 @@ def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> 
     explanation = made.explanation
     fitting, rejections = explanation.feasible_nodes(), explanation.nodes_by_rejection()
     fits = any(node.name == made.node for node in fitting)
-    shown = tuple(islice(_iter_fitting_nodes_named_first((made.node, other), fitting), NODES)) if fits else ()
+    shown = (
+        tuple(islice(_iter_fitting_nodes_named_first((made.node, other), fitting), MAX_NODES_SHOWN))
+        if fits
+        else ()
+    )
     other = other or ("" if fits or explanation.message else made.node)
     weights = explanation.weights
     return SchedulingDecisionSummary(
         title=f"Why {made.node or 'no node'}: {_format_decision_headline(made, fitting)}."
         if made.node or not fitting
         else f"Now it would fit on {format_node_count(len(fitting))}.",
-        state=_describe_replay_basis(made) if shown else "",
+        state=_describe_replayed_cluster_state(made) if shown else "",
         nodes=tuple(node.name for node in shown),
         totals=tuple(node.total for node in shown),
         plugins=tuple(
@@ -82,10 +86,10 @@ def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> 
         ),
         rejected=sum(map(len, rejections.values())),
         reasons=tuple(
-            RejectionReason(status.message, status.plugin, len(names), tuple(names[:EXAMPLES]))
-            for status, names in islice(rejections.items(), REASONS)
+            RejectionReason(status.message, status.plugin, len(names), tuple(names[:MAX_EXAMPLE_NODES]))
+            for status, names in islice(rejections.items(), MAX_REASONS_SHOWN)
         ),
-        more_reasons=max(len(rejections) - REASONS, 0),
+        more_reasons=max(len(rejections) - MAX_REASONS_SHOWN, 0),
         shortages=tuple(map(_describe_shortage, made.shortages)),
         why_not=_explain_node_rejection(explanation, other) if other else "",
         notes=made.notes,
@@ -132,7 +136,7 @@ def _format_decision_headline(made: SchedulingDecision, fitting: Sequence[NodeEx
     return f"it has the highest score of {format_node_count(len(fitting))} that fit"
 
 
-def _describe_replay_basis(made: SchedulingDecision) -> str:
+def _describe_replayed_cluster_state(made: SchedulingDecision) -> str:
     if made.resource_version:
         return f"This is based on resource version {made.resource_version}, just before the pod got its node."
     return "This is based on the current state."

@@ -10,7 +10,7 @@ from kube.base.table import format_table
 from kube.why.answer import Answer, PodAnswer
 from kube.why.evidence import Finding
 from kube.why.summary import (
-    EXAMPLES,
+    MAX_EXAMPLE_NODES,
     SchedulingDecisionSummary,
     format_node_count,
     summarize_scheduling_decision,
@@ -18,9 +18,9 @@ from kube.why.summary import (
 from kube.why.workloads import Workload
 
 _wrap: Final = partial(wrap, break_on_hyphens=False)  # don't split names at hyphens
-_LONGEST_NAME: Final = 24
-_RANKS: Final = ("chosen", "next best", "then")
-_COMPARED: Final = ("chosen", "asked about", "next best")
+_MAX_NAME_LENGTH: Final = 24
+_NODE_RANK_LABELS: Final = ("chosen", "next best", "then")
+_NODE_COMPARISON_LABELS: Final = ("chosen", "asked about", "next best")
 
 
 def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
@@ -92,7 +92,9 @@ def _format_scheduling_decision(made: SchedulingDecisionSummary, width: int, oth
     yield from _wrap(made.title, width, subsequent_indent="  ")
     if made.nodes:
         yield from _wrap(f"{made.state} In brackets are the plugins' own scores, before weighting.", width)
-        yield from _format_score_table(made, _COMPARED if other in made.nodes[1:] else _RANKS)
+        yield from _format_score_table(
+            made, _NODE_COMPARISON_LABELS if other in made.nodes[1:] else _NODE_RANK_LABELS
+        )
         if made.rejected:
             yield f"{format_node_count(made.rejected)} did not fit:"
     for reason in made.reasons:
@@ -115,8 +117,10 @@ def _format_score_table(made: SchedulingDecisionSummary, ranks: Sequence[str]) -
 
 
 def _format_example_names(names: Sequence[str], count: int) -> str:
-    return ", ".join((*map(_truncate_name, names[:EXAMPLES]), *(["…"] if count > EXAMPLES else [])))
+    return ", ".join(
+        (*map(_truncate_name, names[:MAX_EXAMPLE_NODES]), *(["…"] if count > MAX_EXAMPLE_NODES else []))
+    )
 
 
 def _truncate_name(name: str) -> str:
-    return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 1]}…"
+    return name if len(name) <= _MAX_NAME_LENGTH else f"{name[: _MAX_NAME_LENGTH - 1]}…"

@@ -10,13 +10,18 @@ from kube.api.types.core_v1 import PersistentVolumeClaim
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
 from kube.controllers.daemonset.placement import get_target_node_name
-from kube.scheduler.plugins.gang_scheduling import SCHEDULED
+from kube.scheduler.plugins.gang_scheduling import POD_GROUP_SCHEDULED_CONDITION
 from kube.why.evidence import Finding, PodEvidence
 
 SCHEDULER_GRACE_SECONDS: Final = 3.0
 """If a pod gets no scheduling attempt within this many seconds, the scheduler is assumed to be down."""
-_WAITS_FOR_POD: Final = "WaitForFirstConsumer"
-_PROVISIONING: Final = ("ProvisioningFailed", "FailedBinding", "ExternalProvisioning", _WAITS_FOR_POD)
+_WAIT_FOR_FIRST_CONSUMER_REASON: Final = "WaitForFirstConsumer"
+_PROVISIONING_EVENT_REASONS: Final = (
+    "ProvisioningFailed",
+    "FailedBinding",
+    "ExternalProvisioning",
+    _WAIT_FOR_FIRST_CONSUMER_REASON,
+)
 
 
 def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
@@ -59,7 +64,9 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
     if only := get_target_node_name(pod):
         yield Finding("OneNode", f"The pod is for {only} only, as those of DaemonSets are each for one node.")
     group = evidence.group
-    together = None if group is None else find_condition(group.status.conditions, SCHEDULED)
+    together = (
+        None if group is None else find_condition(group.status.conditions, POD_GROUP_SCHEDULED_CONDITION)
+    )
     if group is not None and together is not None and together.status == "False":
         yield Finding(
             together.reason,
@@ -96,8 +103,8 @@ def _explain_pvc(evidence: PodEvidence, name: str, claim: PersistentVolumeClaim 
             "ClaimNotFound", f"Its PersistentVolumeClaim {name} does not exist.", f"Create the PVC {name}."
         )
     elif claim.status.phase != "Bound":
-        event = evidence.find_last_event(*_PROVISIONING, about=name)
-        if event is not None and event.reason == _WAITS_FOR_POD:
+        event = evidence.find_last_event(*_PROVISIONING_EVENT_REASONS, about=name)
+        if event is not None and event.reason == _WAIT_FOR_FIRST_CONSUMER_REASON:
             return  # the PVC will get a volume as soon as a node fits
         why = f": {event.message}" if event is not None else "."
         yield Finding(

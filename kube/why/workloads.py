@@ -48,9 +48,9 @@ _DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
 function returns None if there is no fixed number.
 """
 KINDS: Final = tuple(_DESIRED_POD_COUNTS)
-_FAILURES: Final = ("ReplicaFailure", "Failed", "Suspended")
+_FAILURE_CONDITION_TYPES: Final = ("ReplicaFailure", "Failed", "Suspended")
 """Condition types that explain why a workload has no pods."""
-_NOT_STARTED: Final = ("FailedCreate", "MissSchedule")
+_JOB_NOT_STARTED_REASONS: Final = ("FailedCreate", "MissSchedule")
 """Event reasons that explain why a CronJob did not start a Job."""
 
 
@@ -157,7 +157,7 @@ async def _explain_missing_pods(
         return (_NO_PODS_EXPLAINERS[kind](obj),)
     found = []
     status = getattr(obj, "status", None)
-    for name in _FAILURES:
+    for name in _FAILURE_CONDITION_TYPES:
         condition: Any = find_condition(getattr(status, "conditions", ()), name)
         if condition is not None and condition.status == "True":
             found.append(_finding_with_advice(condition.reason or name, condition.message))
@@ -202,7 +202,9 @@ async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> t
         if event.reason == "SuccessfulCreate":
             break
         is_of_this_schedule = f": {cron_job.spec.schedule} :" in event.message
-        if event.reason in _NOT_STARTED or (event.reason == "InvalidSchedule" and is_of_this_schedule):
+        if event.reason in _JOB_NOT_STARTED_REASONS or (
+            event.reason == "InvalidSchedule" and is_of_this_schedule
+        ):
             return (_finding_with_advice(event.reason, event.message),)
     return ()
 

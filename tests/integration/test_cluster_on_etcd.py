@@ -11,7 +11,7 @@ from kube.actors.cluster.cluster import ClusterConfig
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.coordination.stored_authority import KEY
+from kube.apiserver.coordination.stored_ca import KEY
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.errors import UnreachableError

@@ -17,7 +17,7 @@ import kube
 from benchmarks.cluster.soak import Load, definition, new_cluster, session_of
 from kube import Cluster
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.api.apiextensions.rows import CustomResource
+from kube.api.apiextensions.served_resources import CustomResource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.accessor import owner_reference

@@ -17,7 +17,7 @@ asyncio.run(main())
 PARTS = (
     *("aiohttp", "google.protobuf", "grpc", "structlog", "yaml"),
     *(
-        "kube.api.apiextensions.rows",
+        "kube.api.apiextensions.served_resources",
         "kube.api.openapi.documents",
         "kube.cel",
         "kube.etcd.server",

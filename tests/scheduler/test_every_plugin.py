@@ -15,7 +15,7 @@ from random_cluster import RandomCluster
 from scheduler_objects import reasons
 
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.evaluation import REJECTED
+from kube.scheduler.evaluation import REJECTED_NODE_SCORE
 from kube.scheduler.framework.diagnosis import Diagnosis, FitError, NodeRejection
 from kube.scheduler.schedule_one import SchedulingCycle
 from kube.scheduler.scheduler import BindPodInstruction
@@ -49,7 +49,7 @@ def answers(cycle, each):
     }
     found = {"rejected": rejected, "raw": {}, "scores": {}, "totals": {}}
     if names:
-        totals = evaluation.total[evaluation.total != REJECTED].tolist()
+        totals = evaluation.total[evaluation.total != REJECTED_NODE_SCORE].tolist()
         found["totals"] = dict(zip(names, totals, strict=True))
         for name, (raw, normalized) in evaluation.scores_by_plugin().items():
             found["raw"][name] = dict(zip(names, raw.tolist(), strict=True))

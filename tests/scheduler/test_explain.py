@@ -3,7 +3,7 @@ import random
 from msgspec.structs import replace
 from scheduler_objects import node, pod, term
 
-from kube.scheduler.schedule_one import DECISION, EXPLAIN
+from kube.scheduler.schedule_one import DECISION_ANNOTATION, EXPLAIN_ANNOTATION
 from kube.scheduler.scheduler import Scheduler
 
 
@@ -58,12 +58,14 @@ def test_totals_are_the_weighted_scores_and_nothing_changes():
 def test_a_pod_that_asks_for_it_gets_the_decision_with_its_node():
     made = scheduler(node("a", {"cpu": "8"}), node("b"), node("c", unschedulable=True))
     asking = pod("asking", requests={"cpu": "1"})
-    asking = replace(asking, metadata=replace(asking.metadata, annotations={EXPLAIN: "true"}))
+    asking = replace(asking, metadata=replace(asking.metadata, annotations={EXPLAIN_ANNOTATION: "true"}))
     for each in (asking, pod("silent", requests={"cpu": "1"})):
         made.pod_changed(None, each, 0.0)
     first, second = made.schedule_one(0.0), made.schedule_one(0.0)
-    assert first.state.annotations[DECISION].startswith("a has the highest score of 2 nodes that fit: 463 = ")
-    assert first.state.annotations[DECISION].endswith("; 1 node(s) were unschedulable")
+    assert first.state.annotations[DECISION_ANNOTATION].startswith(
+        "a has the highest score of 2 nodes that fit: 463 = "
+    )
+    assert first.state.annotations[DECISION_ANNOTATION].endswith("; 1 node(s) were unschedulable")
     assert not second.state.annotations
 
 

@@ -11,12 +11,12 @@ from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEve
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.instructions import (
-    NOTE_LIMIT,
+    MAX_EVENT_MESSAGE_LENGTH,
     BindPodInstruction,
     SchedulingFailureReport,
     truncate_event_message,
 )
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.scheduler import Scheduler
 
@@ -134,8 +134,8 @@ def test_no_nodes_is_said_and_the_first_node_helps():
 
 
 def test_long_notes_are_cut():
-    assert truncate_event_message("x" * NOTE_LIMIT) == "x" * NOTE_LIMIT
-    assert truncate_event_message("x" * 2000) == "x" * (NOTE_LIMIT - 4) + " ..."
+    assert truncate_event_message("x" * MAX_EVENT_MESSAGE_LENGTH) == "x" * MAX_EVENT_MESSAGE_LENGTH
+    assert truncate_event_message("x" * 2000) == "x" * (MAX_EVENT_MESSAGE_LENGTH - 4) + " ..."
 
 
 def test_equal_seeds_choose_equal_nodes():
@@ -163,8 +163,8 @@ def test_a_pod_may_ask_for_more_resources_than_an_integer_has_bits(scheduler):
     names = [f"example.com/r{i:03}" for i in range(100)]
     failed = waiting(scheduler, pod(requests=dict.fromkeys(names, "1")))
     assert failed.note == f"0/1 nodes are available: {', '.join(f'1 Insufficient {n}' for n in names)}."[
-        : NOTE_LIMIT - 4
-    ] + (" ..." if len(failed.note) == NOTE_LIMIT else "")
+        : MAX_EVENT_MESSAGE_LENGTH - 4
+    ] + (" ..." if len(failed.note) == MAX_EVENT_MESSAGE_LENGTH else "")
 
 
 def test_a_pod_that_changes_while_it_is_being_bound_is_not_scheduled_again(scheduler):
@@ -207,7 +207,7 @@ def test_labels_of_placed_pods_that_change_while_no_pod_is_unschedulable_help(ga
     plugin = WaitsForALabel(gates=gates)
     profile = Profile(plugins={**DEFAULT_PLUGINS, plugin.name: 0})
     made = Scheduler(
-        random.Random(1), profiles=(profile,), registry={**IN_TREE, plugin.name: lambda _, __: plugin}
+        random.Random(1), profiles=(profile,), registry={**IN_TREE_PLUGINS, plugin.name: lambda _, __: plugin}
     )
     made.node_changed(None, node("n"), 0.0)
     placed, each = bound(pod()), pod()

@@ -465,7 +465,7 @@ def test_a_key_that_a_txn_writes_twice_ends_as_it_was_written_last(
     watch = made.watches.watch(b"a", b"", 0, (), lambda batch: live.extend(batch.events))
     made.watches.deliver_missed_events(watch, 10)
     assert isinstance(made.apply(txn), TxnResult)
-    made.watches.queue_journal_as_watch_events()
+    made.watches.queue_events_for_new_changes()
     made.watches.deliver_collected_events()
     restored = StateMachine.restore(made.snapshot(), lambda: 0.0)
     for each in (made, restored):

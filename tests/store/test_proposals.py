@@ -59,7 +59,7 @@ async def test_a_restarted_member_that_applies_old_terms_again_decides_nothing()
 async def test_proposals_that_a_snapshot_skips_may_have_been_applied() -> None:
     table = Table()
     skipped, later = table.take(2, term=3, first=7)
-    table.fail_through_index(7)
+    table.fail_proposals_up_to_index(7)
     assert isinstance(skipped.future.result(), RequestTimeoutError)
     assert table.pending == {(3, 8): later}
 

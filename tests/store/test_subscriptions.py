@@ -23,7 +23,7 @@ class World:
         for _ in range(count):
             self.kv.revision += 1
             self.kv.put(b"k", bytes(size), 0)
-            self.store.queue_journal_as_watch_events()
+            self.store.queue_events_for_new_changes()
             self.store.deliver_collected_events()
 
     def open(self) -> BufferedWatchStream:
@@ -82,7 +82,7 @@ async def test_a_batch_that_is_larger_than_the_buffer_is_delivered(monkeypatch: 
     for _ in range(10):
         world.kv.revision += 1
         world.kv.put(b"k", b"", 0)
-        world.store.queue_journal_as_watch_events()
+        world.store.queue_events_for_new_changes()
     world.store.deliver_collected_events()
     assert len((await stream.next()).events) == 10
 

@@ -91,7 +91,7 @@ class World:
         machine = self.replicas[which]
         while self.applied[which] < until:
             machine.apply(self.log[self.applied[which]])
-            machine.watches.queue_journal_as_watch_events()
+            machine.watches.queue_events_for_new_changes()
             self.applied[which] += 1
         machine.watches.deliver_collected_events()
 

@@ -8,7 +8,7 @@ from kube.tracing.context import SpanContext, span_context_from_headers
 from kube.tracing.tracer import TRACE_SECONDS, SpanInheritingCauseFactory, SpanTracer
 from tests.clock import FakeClock
 
-TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
+TRACE, TRACEPARENT_HEADER = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 
 
 class Rig:
@@ -22,14 +22,20 @@ class Rig:
 @pytest.mark.parametrize(
     ("header", "context"),
     [
-        (f"00-{TRACE}-{PARENT}-01", SpanContext(int(TRACE, 16), int(PARENT, 16))),
-        (f"00-{TRACE}-{PARENT}-00", SpanContext(int(TRACE, 16), int(PARENT, 16), is_sampled=False)),
-        (f"cc-{TRACE}-{PARENT}-01-more", SpanContext(int(TRACE, 16), int(PARENT, 16))),
-        (f"00-{TRACE}-{PARENT}-01-more", None),
-        (f"ff-{TRACE}-{PARENT}-01", None),
-        (f"00-{'0' * 32}-{PARENT}-01", None),
+        (f"00-{TRACE}-{TRACEPARENT_HEADER}-01", SpanContext(int(TRACE, 16), int(TRACEPARENT_HEADER, 16))),
+        (
+            f"00-{TRACE}-{TRACEPARENT_HEADER}-00",
+            SpanContext(int(TRACE, 16), int(TRACEPARENT_HEADER, 16), is_sampled=False),
+        ),
+        (
+            f"cc-{TRACE}-{TRACEPARENT_HEADER}-01-more",
+            SpanContext(int(TRACE, 16), int(TRACEPARENT_HEADER, 16)),
+        ),
+        (f"00-{TRACE}-{TRACEPARENT_HEADER}-01-more", None),
+        (f"ff-{TRACE}-{TRACEPARENT_HEADER}-01", None),
+        (f"00-{'0' * 32}-{TRACEPARENT_HEADER}-01", None),
         (f"00-{TRACE}-{'0' * 16}-01", None),
-        (f"00-{TRACE.upper()}-{PARENT}-01", None),
+        (f"00-{TRACE.upper()}-{TRACEPARENT_HEADER}-01", None),
         ("", None),
     ],
 )
@@ -92,14 +98,14 @@ def test_periodic_work_does_not_extend_a_trace_for_ever():
     ],
 )
 def test_trusted_clients_decide_what_is_traced(rate, flags, trusted, expected):
-    rig, headers = Rig(rate), {"traceparent": f"00-{TRACE}-{PARENT}-{flags}"}
+    rig, headers = Rig(rate), {"traceparent": f"00-{TRACE}-{TRACEPARENT_HEADER}-{flags}"}
     with rig.tracer.trace_external_request("apiserver", "GET", headers=headers, trusted=trusted):
         pass
     found = "none"
     for span in rig.spans:
         found = "continued" if span.context.trace_id == int(TRACE, 16) else "linked"
         known = span.link.span_id if span.link else span.parent_id
-        assert known == int(PARENT, 16)
+        assert known == int(TRACEPARENT_HEADER, 16)
     assert found == expected
 
 

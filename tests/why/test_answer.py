@@ -29,7 +29,7 @@ from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, OwnerReference
 from kube.apimachinery.quantity import Quantity
 from kube.client.typed import TypedClient
 from kube.why.answer import why
-from kube.why.decision import CHOSEN_BY_CREATOR
+from kube.why.decision import PRESET_NODE_NAME_MESSAGE
 
 LABELS = {"app": "web"}
 JOB = PodTemplateSpec(
@@ -107,7 +107,7 @@ async def test_pods_without_a_decision_say_why():
         await client.create(pod("gated", scheduling_gates=(PodSchedulingGate(name="a.b/c"),)))
         await client.create(pod("big", "64"))
         await client.wait_for(Pod, "big", lambda each: bool(each.status.conditions))
-        assert (await why(client, "pod/placed")).pod.decision.explanation.message == CHOSEN_BY_CREATOR
+        assert (await why(client, "pod/placed")).pod.decision.explanation.message == PRESET_NODE_NAME_MESSAGE
         gated, big = (await why(client, "gated")).pod, (await why(client, "big")).pod
         assert (gated.decision, gated.findings[0].reason) == (None, "SchedulingGated")
         assert big.findings[0].text.startswith("0/2 nodes are available: 2 Insufficient cpu.")

@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
-from kube.apiserver.coordination.stored_authority import (
+from kube.apiserver.coordination.stored_ca import (
     KEYS,
     TOKEN_KEY,
     encode_ca,

@@ -22,7 +22,13 @@ from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.endpoints.options import parse_parameters
 from kube.apiserver.endpoints.pods import streams
 from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI, reject_non_get_request
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first_query_value, text_response
+from kube.apiserver.http.messages import (
+    HandlerResponse,
+    HttpRequest,
+    HttpResponse,
+    first_query_value,
+    text_response,
+)
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
@@ -140,7 +146,7 @@ class KubeletApi:
         self._serving = credential
         self.certified.set()
 
-    async def _handle_request(self, request: HttpRequest) -> Answer:
+    async def _handle_request(self, request: HttpRequest) -> HandlerResponse:
         kubelet, access, users = self.kubelet, self._access, self._users
         if kubelet is None or access is None or users is None:
             return text_response(503, "the kubelet is starting")
@@ -163,7 +169,7 @@ class KubeletApi:
             return text_response(500, str(error))
 
 
-async def _route_request(request: HttpRequest, kubelet: KubeletStreamingAPI) -> Answer:
+async def _route_request(request: HttpRequest, kubelet: KubeletStreamingAPI) -> HandlerResponse:
     """Raises ApiError, RuntimeServiceError."""
     if (refusal := reject_non_get_request(request.method, request.path)) is not None:
         return refusal

@@ -42,7 +42,7 @@ from kube.scheduler.instructions import (
     Decision,
     SchedulingFailureReport,
 )
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
 from kube.scheduler.scheduler import Scheduler
 
@@ -101,7 +101,7 @@ class SchedulerActor(Actor[Message]):
         transport: Transport,
         *,
         profiles: Sequence[Profile] = (Profile(),),
-        registry: Mapping[str, PluginFactory] = IN_TREE,
+        registry: Mapping[str, PluginFactory] = IN_TREE_PLUGINS,
         extenders: "Sequence[Extender]" = (),
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         resources: ResourceTable | None = None,

@@ -19,7 +19,7 @@ from kube.client.keys import meta_namespace_key
 from kube.client.typed import TypedClient
 from kube.scheduler.instructions import SchedulingFailureReport
 from kube.scheduler.plugins.default_preemption import DefaultPreemption
-from kube.scheduler.preemption.candidates import BY_SCHEDULER
+from kube.scheduler.preemption.candidates import REASON_PREEMPTION_BY_SCHEDULER
 from kube.scheduler.scheduler import Scheduler
 
 MAX_CONCURRENT_STATUS_WRITES: Final = 64
@@ -179,7 +179,7 @@ class SchedulerWriter:
         condition = PodCondition(
             type=DISRUPTION_TARGET,
             status="True",
-            reason=BY_SCHEDULER,
+            reason=REASON_PREEMPTION_BY_SCHEDULER,
             message=f"{failed.scheduler_name}: preempting to accommodate a higher priority {preemptor}",
         )
         await self._patch_status(victim, {"conditions": [self._build_pod_condition_patch(victim, condition)]})

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from kube.actors.snapshots import nodes, stand_ins, workloads
 from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, InheritedClusterSettings, SnapshotContents
 from kube.actors.snapshots.inventory import DumpInventory, namespaced_name
-from kube.api.apiextensions.rows import is_crd_served, iter_served_custom_resources
+from kube.api.apiextensions.served_resources import is_crd_served, iter_served_custom_resources
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,

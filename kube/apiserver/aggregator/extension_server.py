@@ -12,12 +12,12 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.aggregator.availability import discovery_path
 from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.http.forward import proxy_request_to_backend
-from kube.apiserver.http.messages import Answer, HttpRequest, text_response
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, text_response
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.webhook.client import MAX_RESPONSE_BYTES, WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Headers, ServiceReference, Target
-from kube.apiserver.webhook.target import WebhookResponse as WholeAnswer
+from kube.apiserver.webhook.target import WebhookResponse as BufferedResponse
 from kube.apiserver.webhook.tls import TlsConfig
 
 GroupVersion = tuple[str, str]
@@ -51,7 +51,7 @@ class ExtensionServer:
         trust = replace(self._target.trust, certificate=identity.certificate, key=identity.key)
         self._target = replace(self._target, trust=trust)
 
-    async def fetch_discovery_document(self, service: APIService) -> WholeAnswer:
+    async def fetch_discovery_document(self, service: APIService) -> BufferedResponse:
         """Fetches the discovery document. Raises OutgoingRequestError."""
         return await self.send_request("GET", discovery_path(service), _AGGREGATOR_USER)
 
@@ -64,7 +64,7 @@ class ExtensionServer:
         headers: Headers = (),
         body: bytes = b"",
         limit: int = MAX_RESPONSE_BYTES,
-    ) -> WholeAnswer:
+    ) -> BufferedResponse:
         """Sends a request on behalf of the user and returns the whole response. Raises OutgoingRequestError."""
         sent = [("Accept", _JSON), *self._identify(user), *headers]
         if body:
@@ -79,7 +79,7 @@ class ExtensionServer:
             limit=limit,
         )
 
-    async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
+    async def forward(self, request: HttpRequest, user: UserInfo) -> HandlerResponse:
         """Proxies a client's request to the extension server. Raises ApiError if the request body is too large."""
         if not is_api_service_available(self.service):
             return text_response(503, "service unavailable\n")

@@ -6,8 +6,8 @@ Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/e
 from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import non_metadata_fields, with_body
-from kube.api.apiextensions.rows import CustomResource
 from kube.api.apiextensions.scale_fields import read_scale_field
+from kube.api.apiextensions.served_resources import CustomResource
 from kube.api.types.apiextensions_v1 import CustomResourceSubresourceScale
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.apimachinery.errors import bad_request, internal_error

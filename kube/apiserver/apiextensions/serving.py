@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.apiextensions.conditions import ESTABLISHED, get_conversion_webhook_ca_bundle, is_condition_true
-from kube.api.apiextensions.rows import (
+from kube.api.apiextensions.served_resources import (
     CustomResource,
     is_crd_served,
     iter_served_custom_resources,

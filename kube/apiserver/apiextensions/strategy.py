@@ -19,9 +19,9 @@ from kube.api.apiextensions.custom_object import (
 from kube.api.apiextensions.embedded import embedded_errors
 from kube.api.apiextensions.list_types import validate_list_uniqueness
 from kube.api.apiextensions.objects import CustomObjectHandler
-from kube.api.apiextensions.rows import CustomResource
 from kube.api.apiextensions.scale_fields import scale_errors
 from kube.api.apiextensions.schema import StructuralSchema
+from kube.api.apiextensions.served_resources import CustomResource
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update

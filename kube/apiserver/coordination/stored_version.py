@@ -3,7 +3,7 @@
 from typing import Final
 
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.coordination import stored_authority
+from kube.apiserver.coordination import stored_ca
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.store.kv import KV
 
@@ -18,7 +18,7 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
     """
     if found := (await store.range(KEY)).kvs:
         stored = found[0].value.decode(errors="replace")
-    elif (await store.range(stored_authority.KEY)).kvs:
+    elif (await store.range(stored_ca.KEY)).kvs:
         stored = _VERSION_IF_UNRECORDED
     else:  # the store is new, or was written by upstream Kubernetes
         return wanted or KUBERNETES_VERSIONS[-1]

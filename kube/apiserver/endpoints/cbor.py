@@ -20,7 +20,7 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.json.body_limits import MAX_DEPTH, MAX_VALUES, too_many_values_error
 from kube.apimachinery.json.text import parse_json
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept, parse_media_type
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, HttpStream
 from kube.base.checkpoints import checkpoint
 from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
@@ -48,7 +48,7 @@ async def decode_body(request: HttpRequest) -> None:
         request.replace_body(await offload(_cbor_to_json, data), media_type)
 
 
-async def encode_response(response: Answer) -> None:
+async def encode_response(response: HandlerResponse) -> None:
     """Replaces a JSON body with its CBOR. A watch transcodes its own events."""
     if isinstance(response, HttpStream) and response.content_type == JSON:
         response.content_type = f"{CBOR}-seq"

@@ -46,7 +46,13 @@ from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
 from kube.apiserver.flowcontrol.matching import RequestDigest
 from kube.apiserver.http.deadlines import RequestDeadline
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first_query_value, text_response
+from kube.apiserver.http.messages import (
+    HandlerResponse,
+    HttpRequest,
+    HttpResponse,
+    first_query_value,
+    text_response,
+)
 from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
@@ -89,7 +95,7 @@ expect the message itself to match upstream's exactly.
 
 
 class ExtensionServer(Protocol):
-    async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
+    async def forward(self, request: HttpRequest, user: UserInfo) -> HandlerResponse:
         """Raises ApiError."""
         ...
 
@@ -116,9 +122,9 @@ class RequestState(Struct, frozen=True):
     """The authenticated user. It is empty until the authentication filter has run."""
 
 
-Inner = Callable[[RequestState], Awaitable[Answer]]
+Inner = Callable[[RequestState], Awaitable[HandlerResponse]]
 """The rest of the chain."""
-Filter = Callable[[Inner, RequestState], Awaitable[Answer]]
+Filter = Callable[[Inner, RequestState], Awaitable[HandlerResponse]]
 
 
 class FilterChain:
@@ -195,7 +201,7 @@ class FilterChain:
             if each is not None:
                 self._chain = partial(each, self._chain)
 
-    async def handle(self, request: HttpRequest) -> Answer:
+    async def handle(self, request: HttpRequest) -> HandlerResponse:
         """Handles one request. All errors except CancelledError become responses."""
         # Requests on one connection share a task, so reset this context variable for each request.
         IS_LENGTHY.set(False)
@@ -212,7 +218,7 @@ class FilterChain:
             response.headers += warning_headers(exchange.warnings)
         return response
 
-    async def _record_metrics(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _record_metrics(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
         in_flight = self._metrics.increment_in_flight_gauge(info)
@@ -237,7 +243,7 @@ class FilterChain:
             )
         return response
 
-    async def _handle_errors(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _handle_errors(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Converts every exception to a response, usually a Status."""
         request, info = exchange.request, exchange.info
         try:
@@ -260,7 +266,7 @@ class FilterChain:
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
             return await _error_response(request, internal_error(_PANIC_MESSAGE))
 
-    async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         if "timeout" in exchange.request.query:
             async with asyncio.timeout(_request_timeout(exchange.request, self._timeout)):
                 return await inner(exchange)
@@ -269,7 +275,7 @@ class FilterChain:
         with exchange.deadline:
             return await inner(exchange)
 
-    async def _authenticate(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _authenticate(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request = exchange.request
         authorization = request.header("Authorization")
         if request.upgrade == "websocket" and not authorization:
@@ -294,7 +300,7 @@ class FilterChain:
                 error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
             raise
 
-    async def _apply_impersonation(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _apply_impersonation(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request = exchange.request
         if has_impersonation(request.headers):
             asked = build_request_attributes(exchange.user, exchange.info)
@@ -305,7 +311,7 @@ class FilterChain:
                     request.audit.record_impersonation(found.user, found.constraint)
         return await inner(exchange)
 
-    async def _apply_flow_control(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _apply_flow_control(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Applies API Priority and Fairness to the request."""
         if exchange.info.subresource in _LONG_RUNNING:
             return await inner(exchange)
@@ -328,7 +334,7 @@ class FilterChain:
 
     async def _limit_in_flight(
         self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: RequestState
-    ) -> Answer:
+    ) -> HandlerResponse:
         """Applies the max-in-flight limit, which is used when priority and fairness is disabled."""
         info = exchange.info
         if info.subresource in _LONG_RUNNING or info.verb == "watch":
@@ -338,12 +344,12 @@ class FilterChain:
                 return await inner(exchange)
         return self._too_many_requests_response(exchange)
 
-    def _too_many_requests_response(self, exchange: RequestState) -> Answer:
+    def _too_many_requests_response(self, exchange: RequestState) -> HandlerResponse:
         self._metrics.record_termination(exchange.info, HTTP_TOO_MANY_REQUESTS)
         exchange.headers.append(("Retry-After", "1"))
         return text_response(HTTP_TOO_MANY_REQUESTS, "Too many requests, please try again later.\n")
 
-    async def _authorize(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _authorize(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""
         if exchange.request.audit is not None:
             exchange.request.audit.is_decided = True
@@ -351,7 +357,7 @@ class FilterChain:
         await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
         return await inner(exchange)
 
-    async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         if self._serves_objects(exchange):
             cbor.negotiate(exchange.request)
         response = await inner(exchange)
@@ -359,7 +365,7 @@ class FilterChain:
             await cbor.encode_response(response)
         return response
 
-    async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         if self._serves_objects(exchange):
             await cbor.decode_body(exchange.request)
         return await inner(exchange)
@@ -371,7 +377,7 @@ class FilterChain:
         is_local = root == "api" or (root == "apis" and self._extension_server(group, version) is None)
         return is_local and info.subresource not in _LONG_RUNNING and not exchange.request.upgrade
 
-    async def _dispatch(self, exchange: RequestState) -> Answer:
+    async def _dispatch(self, exchange: RequestState) -> HandlerResponse:
         """Routes the request to an extension server, a non-resource path handler, or a local resource."""
         request, info, user = exchange.request, exchange.info, exchange.user
         if not info.is_resource_request:
@@ -396,7 +402,7 @@ class FilterChain:
         return await self._resources.handle(request, info, route, user, exchange.warnings)
 
 
-async def _prevent_compression(inner: Inner, exchange: RequestState) -> Answer:
+async def _prevent_compression(inner: Inner, exchange: RequestState) -> HandlerResponse:
     """Keeps the connection from compressing an API response. OpenAPI and metrics do not depend on the gate."""
     response = await inner(exchange)
     if not exchange.request.path.startswith(("/openapi/", "/metrics")):
@@ -404,7 +410,7 @@ async def _prevent_compression(inner: Inner, exchange: RequestState) -> Answer:
     return response
 
 
-async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
+async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> HandlerResponse:
     """Writes the response to the audit log, even if authentication failed."""
     request = exchange.request
     try:
@@ -426,7 +432,7 @@ async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestSta
     return response
 
 
-async def _begin_audit_record(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
+async def _begin_audit_record(auditor: "Auditor", inner: Inner, exchange: RequestState) -> HandlerResponse:
     """Starts the request's audit record, if the audit policy selects the request."""
     request = exchange.request
     request.audit = auditor.log_request_received(

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from kube.api.resources import Resource
 from kube.apiserver.endpoints.requestinfo import RequestInfo
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse
 from kube.base.cache import LruCache
 from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Counter, Gauge, Histogram, Metrics
 
@@ -118,7 +118,12 @@ class RequestMetrics:
         ).set(1)
 
     def record_response(
-        self, info: RequestInfo, request: HttpRequest, response: Answer, seconds: float, waited: float = 0.0
+        self,
+        info: RequestInfo,
+        request: HttpRequest,
+        response: HandlerResponse,
+        seconds: float,
+        waited: float = 0.0,
     ) -> None:
         """Records a response. ``waited`` is the part of ``seconds`` spent in webhooks or priority and
         fairness queues.

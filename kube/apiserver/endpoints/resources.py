@@ -23,7 +23,7 @@ from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute
 from kube.apiserver.endpoints.tables import parse_include_object, sort_for_table
 from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.http.compression import GZIP_HEADERS, accepts_gzip
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, HttpStream
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.storage.continue_token import parse_watch_or_get_revision
 from kube.apiserver.storage.interface import ListResult
@@ -84,7 +84,7 @@ class ResourceRequestHandler:
         route: ResourceRoute,
         user: UserInfo,
         warnings: list[str],
-    ) -> Answer:
+    ) -> HandlerResponse:
         """Serves an already authorized request, appending client warnings to `warnings`. Raises ApiError."""
         if route.resource.deprecation:  # warn even if the body turns out to be invalid
             warnings.append(route.resource.deprecation)

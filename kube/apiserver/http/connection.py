@@ -32,8 +32,8 @@ from kube.apiserver.http.framing import (
 )
 from kube.apiserver.http.messages import (
     MAX_REQUEST_TARGET_BYTES,
-    Answer,
     Handler,
+    HandlerResponse,
     HttpRequest,
     HttpResponse,
     HttpStream,
@@ -326,7 +326,7 @@ class Connection(asyncio.Protocol):
                 self._handled = request
                 if len(request.target) > MAX_REQUEST_TARGET_BYTES:
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
-                    response: Answer = text_response(status, _status_text(status))
+                    response: HandlerResponse = text_response(status, _status_text(status))
                 else:
                     await request.decode_long_target()
                     response = await self.shared.handler(request)
@@ -357,7 +357,7 @@ class Connection(asyncio.Protocol):
 
     # -- responses
 
-    async def _send_response(self, request: HttpRequest, response: Answer) -> None:
+    async def _send_response(self, request: HttpRequest, response: HandlerResponse) -> None:
         old = self._is_http_1_0
         if isinstance(response, HttpUpgrade):
             await response.run(self, request, response)

@@ -15,7 +15,13 @@ from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.compression import GZIP_THRESHOLD_BYTES
 from kube.apiserver.http.framing import encode_forwarded_head
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, UpgradableConnection
+from kube.apiserver.http.messages import (
+    HandlerResponse,
+    HttpRequest,
+    HttpResponse,
+    HttpUpgrade,
+    UpgradableConnection,
+)
 from kube.apiserver.http.upgrade import background_receive_loop, upgrade_to_raw_stream
 from kube.base.streams import write_and_drain
 
@@ -46,7 +52,7 @@ Open = Callable[[], Awaitable[Streams]]
 
 async def proxy_request_to_backend(
     request: HttpRequest, open_: Open, path: str, headers: Iterable[tuple[str, str]] = ()
-) -> Answer:
+) -> HandlerResponse:
     """Proxies a request and returns the backend's response. `path` may include a query, and `headers`
     override the client's.
 

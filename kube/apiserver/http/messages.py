@@ -306,8 +306,8 @@ class HttpUpgrade:
         self.headers: list[tuple[str, str]] = []
 
 
-Answer = HttpResponse | HttpStream | HttpUpgrade
-Handler = Callable[[HttpRequest], Awaitable[Answer]]
+HandlerResponse = HttpResponse | HttpStream | HttpUpgrade
+Handler = Callable[[HttpRequest], Awaitable[HandlerResponse]]
 
 
 def text_response(status: int, body: str) -> HttpResponse:

@@ -26,7 +26,7 @@ from kube.apiserver.registry.auth.certificates import (
 from kube.apiserver.registry.auth.escalation import EscalationCheckStrategy, EscalationGuard
 from kube.apiserver.registry.auth.token_requests import TokenRest
 from kube.apiserver.registry.component_status import Checks, ComponentStatusHandler
-from kube.apiserver.registry.definitions import CrdStrategy
+from kube.apiserver.registry.crds import CrdStrategy
 from kube.apiserver.registry.devices.claims import (
     DeviceTaintRuleStrategy,
     ResourceClaimStatusStrategy,

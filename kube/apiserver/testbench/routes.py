@@ -17,7 +17,7 @@ from kube.apiserver.authorization.interface import (
     authorize_or_raise,
 )
 from kube.apiserver.endpoints.filters import Inner, RequestState
-from kube.apiserver.http.messages import Answer, HttpResponse, first_query_value, text_response
+from kube.apiserver.http.messages import HandlerResponse, HttpResponse, first_query_value, text_response
 from kube.apiserver.interception import ApiRequestInterceptor, Route
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.testbench.faults import Faults, Rule
@@ -140,7 +140,7 @@ def _rule_to_dict(rule: Rule) -> dict[str, Any]:
 
 async def filter_testbench_requests(
     routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: RequestState
-) -> Answer:
+) -> HandlerResponse:
     """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all resources."""
     request, user = exchange.request, exchange.user
     if not request.path.startswith(PREFIX):

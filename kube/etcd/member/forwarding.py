@@ -107,7 +107,7 @@ class ProposalForwarder:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
         # Fail any of these proposals that this member has already applied. That happens if it received a
         # snapshot before the leader's response, and a snapshot does not include the proposals' results.
-        self._proposals.fail_through_index(applied_index)
+        self._proposals.fail_proposals_up_to_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]
             for proposal in lost:

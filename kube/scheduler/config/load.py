@@ -28,15 +28,15 @@ from kube.scheduler.config.types import (
 )
 from kube.scheduler.config.validation import validate
 from kube.scheduler.extenders import Extender
-from kube.scheduler.framework.extension_points import METHODS, ExtensionPointConfig
+from kube.scheduler.framework.extension_points import METHODS_BY_EXTENSION_POINT, ExtensionPointConfig
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, DEFAULT_SCHEDULER_NAME, Profile
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.scheduler import Scheduler
 
 _NODE_RESOURCES_FIT: Final = "NodeResourcesFit"
 _ATTRIBUTE_BY_JSON_NAME: Final = {
-    each.encode_name: each.name for each in fields(Plugins) if each.encode_name in METHODS
+    each.encode_name: each.name for each in fields(Plugins) if each.encode_name in METHODS_BY_EXTENSION_POINT
 }
 
 
@@ -88,8 +88,8 @@ def load_scheduler_config(
     ``plugins`` are out-of-tree plugins that profiles may enable. Without a source, the default profile
     enables all of them.
     """
-    registry = {**IN_TREE, **{each: _to_plugin_factory(plugin) for each, plugin in plugins.items()}}
-    if taken := next((each for each in plugins if each in IN_TREE), None):
+    registry = {**IN_TREE_PLUGINS, **{each: _to_plugin_factory(plugin) for each, plugin in plugins.items()}}
+    if taken := next((each for each in plugins if each in IN_TREE_PLUGINS), None):
         raise ConfigurationError(f"a plugin named {taken} already exists")
     if source is None:
         enabled = {"enabled": [{"name": each} for each in plugins]}

@@ -6,7 +6,7 @@ from itertools import zip_longest
 from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.devices.pools import DevicePools
 
-_FREE: tuple[str, None] = "", None
+_UNUSED_NODE_SLOT: tuple[str, None] = "", None
 """The placeholder for an unused node index."""
 
 
@@ -26,9 +26,12 @@ class NodeChangeTracker:
         self._structure = columns.structure
         before, self._seen = (
             self._seen,
-            [_FREE if node is None else (node.metadata.name, node.metadata.labels) for node in columns.nodes],
+            [
+                _UNUSED_NODE_SLOT if node is None else (node.metadata.name, node.metadata.labels)
+                for node in columns.nodes
+            ],
         )
-        for old, new in zip_longest(before, self._seen, fillvalue=_FREE):
+        for old, new in zip_longest(before, self._seen, fillvalue=_UNUSED_NODE_SLOT):
             if old != new:
                 if new[0]:
                     pools.node_change_log.record_changed_key(new[0])

@@ -78,7 +78,7 @@ class DevicePools:
         before = None if obj is None else self._slices.pop(obj.metadata.name, None)
         if before is not None:
             self._invalidate_pool(before)
-            self._update_node_count(before, -1)
+            self._adjust_slice_count_for_node(before, -1)
             for index, key in self._iter_index_keys_for_slice(before):
                 del index[key][before.metadata.name]
                 if not index[key]:
@@ -87,7 +87,7 @@ class DevicePools:
             self._slices[new.metadata.name] = new
             for index, key in self._iter_index_keys_for_slice(new):
                 index.setdefault(key, {})[new.metadata.name] = new
-            self._update_node_count(new, 1)
+            self._adjust_slice_count_for_node(new, 1)
             self._invalidate_pool(new)
 
     def _iter_index_keys_for_slice(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
@@ -103,7 +103,7 @@ class DevicePools:
         else:
             yield self._shared, None if spec.all_nodes else spec.node_selector or NodeSelector()
 
-    def _update_node_count(self, obj: ResourceSlice, sign: int) -> None:
+    def _adjust_slice_count_for_node(self, obj: ResourceSlice, sign: int) -> None:
         home, homes = (
             obj.spec.node_name or "",
             self._slice_counts_by_node.setdefault(_pool_id(obj), Counter()),

@@ -14,8 +14,8 @@ from kube.client.keys import meta_namespace_key
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Code, Status
 
-_LABELS: Final = ("profile", "driver", "status")
-_BUCKETS: Final = tuple(0.1 * 2**i for i in range(14))
+_METRIC_LABELS: Final = ("profile", "driver", "status")
+_WAIT_SECONDS_BUCKETS: Final = tuple(0.1 * 2**i for i in range(14))
 
 
 class _BindingWait(Struct, frozen=True):
@@ -38,13 +38,13 @@ class BindingConditionWaiter:
         self._seconds = handle.metrics.histogram(
             "scheduler_dra_bindingconditions_wait_duration_seconds",
             "How long pods wait for devices that must be prepared.",
-            _LABELS,
-            _BUCKETS,
+            _METRIC_LABELS,
+            _WAIT_SECONDS_BUCKETS,
         )
         self._allocations = handle.metrics.counter(
             "scheduler_dra_bindingconditions_allocations_total",
             "Allocations of devices that must be prepared, by the result.",
-            _LABELS,
+            _METRIC_LABELS,
         )
 
     def start_wait(self, pod: Pod, claims: Sequence[ResourceClaim], node_name: str) -> Status:

@@ -58,7 +58,7 @@ class Resource(StrEnum):
     POD_GROUP = "PodGroup"
 
 
-_LABELS: Final = {
+_METRIC_LABEL_BY_ACTION: Final = {
     ActionType.ADD: "Add",
     ActionType.DELETE: "Delete",
     ActionType.UPDATE_NODE_ALLOCATABLE: "UpdateNodeAllocatable",
@@ -84,7 +84,9 @@ class ClusterEvent(Struct, frozen=True):
     @property
     def label(self) -> str:
         """The event's label in metrics. If it combines several actions, only the first is named."""
-        return self.resource + next(text for action, text in _LABELS.items() if action & self.action)
+        return self.resource + next(
+            text for action, text in _METRIC_LABEL_BY_ACTION.items() if action & self.action
+        )
 
     def covers(self, other: "ClusterEvent") -> bool:
         return self.resource == other.resource and bool(self.action & other.action)
@@ -124,7 +126,7 @@ class ClusterEventWithHint(Struct, frozen=True):
     """Whether the event can unblock a pod that the plugin rejected in PreEnqueue."""
 
 
-_NOTHING: Final = ActionType(0)
+_NO_ACTION: Final = ActionType(0)
 
 
 def cluster_event_for_object_change(old: Any, new: Any) -> ClusterEvent:
@@ -134,7 +136,7 @@ def cluster_event_for_object_change(old: Any, new: Any) -> ClusterEvent:
 
 
 def classify_node_update(old: Node, new: Node) -> ActionType:
-    action = _NOTHING
+    action = _NO_ACTION
     if old.status.allocatable != new.status.allocatable:
         action |= ActionType.UPDATE_NODE_ALLOCATABLE
     if old.metadata.labels != new.metadata.labels:
@@ -179,7 +181,7 @@ def _metadata_without_volatile_fields(pod: Pod) -> ObjectMeta:
 
 def classify_pod_update(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
     """Returns the events for a pod update. An unclassified change is reported as UPDATE_OTHER."""
-    found = _NOTHING
+    found = _NO_ACTION
     if old.metadata.labels != new.metadata.labels:
         found |= ActionType.UPDATE_POD_LABEL
     if old.spec is not new.spec:

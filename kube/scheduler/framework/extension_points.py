@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from kube.base.callbacks import require_non_async_function
 from kube.scheduler.framework.interface import Plugin
 
-METHODS: Final[Mapping[str, tuple[str, ...]]] = {
+METHODS_BY_EXTENSION_POINT: Final[Mapping[str, tuple[str, ...]]] = {
     "preEnqueue": ("pre_enqueue",),
     "queueSort": ("sort_key",),
     "preFilter": ("pre_filter",),
@@ -26,8 +26,13 @@ METHODS: Final[Mapping[str, tuple[str, ...]]] = {
     "postBind": ("post_bind",),
 }
 """Maps each extension point to its method names. A plugin implements the point if it has any of them."""
-_NOT_AWAITED: Final = (
-    *(method for methods in METHODS.values() for method in methods if method not in ("pre_bind", "bind")),
+_SYNCHRONOUS_PLUGIN_METHODS: Final = (
+    *(
+        method
+        for methods in METHODS_BY_EXTENSION_POINT.values()
+        for method in methods
+        if method not in ("pre_bind", "bind")
+    ),
     *("events_to_register", "normalize_score", "unreserve"),
 )
 _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
@@ -60,7 +65,7 @@ def plugins_for_extension_point(
     - the other multiPoint plugins
     - plugins that the profile lists only for this extension point
     """
-    methods = METHODS[point]
+    methods = METHODS_BY_EXTENSION_POINT[point]
     general = [
         name
         for name in everywhere
@@ -76,17 +81,21 @@ def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mappin
     implements no extension point.
     """
     for name, plugin in plugins.items():
-        if not any(_has_any_method(plugin, methods) for methods in METHODS.values()):
-            known = ", ".join(methods[-1] for methods in METHODS.values())
+        if not any(_has_any_method(plugin, methods) for methods in METHODS_BY_EXTENSION_POINT.values()):
+            known = ", ".join(methods[-1] for methods in METHODS_BY_EXTENSION_POINT.values())
             raise ValueError(f'plugin "{name}" has no method of an extension point: {known}')
-        for method in _NOT_AWAITED:
+        for method in _SYNCHRONOUS_PLUGIN_METHODS:
             require_non_async_function(
                 f'the method {method} of plugin "{name}"', getattr(plugin, method, None)
             )
     for point, chosen in points.items():
         for name in chosen.enabled:
             is_elsewhere = point in _UPSTREAM_ONLY_POINTS.get(name, ())
-            if name in plugins and not _has_any_method(plugins[name], METHODS[point]) and not is_elsewhere:
+            if (
+                name in plugins
+                and not _has_any_method(plugins[name], METHODS_BY_EXTENSION_POINT[point])
+                and not is_elsewhere
+            ):
                 raise ValueError(
                     f'plugin "{name}" does not extend {point[0].upper()}{point[1:]}Plugin plugin'
                 )

@@ -25,10 +25,10 @@ from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable
 from kube.scheduler.framework.waiting_pods import WaitingPod
 
 _LOG: Final = get_logger(__name__)
-_REUSED_POINTS: Final = ("pre_filter", "filter", "pre_score", "score")
+_CACHED_EXTENSION_POINTS: Final = ("pre_filter", "filter", "pre_score", "score")
 """The extension points whose results are reused for equivalent pods."""
 
-PRE_BIND_SECONDS: Final = 600.0
+PRE_BIND_TIMEOUT_SECONDS: Final = 600.0
 """The default timeout for a pod that waits for a PreBind plugin."""
 
 
@@ -122,7 +122,7 @@ class Framework:
         self._is_signed = all(
             any(hasattr(plugin, promise) for promise in ("filter_all", "score_all", "sign_pod"))
             for plugin in self.plugins
-            if any(hasattr(plugin, point) for point in _REUSED_POINTS)
+            if any(hasattr(plugin, point) for point in _CACHED_EXTENSION_POINTS)
         )
 
     def _plugins_with_method(self, method: str) -> tuple[Plugin, ...]:
@@ -217,7 +217,7 @@ class Framework:
         for plugin in self.reserve:
             status = plugin.reserve(state, pod, node_name) or SUCCESS
             if not status.is_success:
-                return _attribute_to_plugin(status, "Reserve", plugin)
+                return _add_plugin_name_to_status(status, "Reserve", plugin)
         return SUCCESS
 
     def add_waiting_pod(
@@ -245,7 +245,7 @@ class Framework:
             if status.code is Code.WAIT:
                 waits[plugin.name] = timeout
             elif not status.is_success:
-                return _attribute_to_plugin(status, "Permit", plugin), {}
+                return _add_plugin_name_to_status(status, "Permit", plugin), {}
         return SUCCESS, waits
 
     def notify_plugins_of_change(self, old: Any, new: Any) -> None:
@@ -265,10 +265,10 @@ class Framework:
         for plugin in self.pre_bind:
             status = await plugin.pre_bind(state, pod, node_name) or SUCCESS
             if status.code is Code.WAIT:
-                seconds = self._profile.timeouts.get(plugin.name, PRE_BIND_SECONDS)
+                seconds = self._profile.timeouts.get(plugin.name, PRE_BIND_TIMEOUT_SECONDS)
                 status = await wait({plugin.name: seconds})
             if not status.is_success:
-                return _attribute_to_plugin(status, "PreBind", plugin)
+                return _add_plugin_name_to_status(status, "PreBind", plugin)
         return SUCCESS
 
     async def run_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:
@@ -303,7 +303,7 @@ def _no_candidates_status(plugins: list[str]) -> Status:
     return unresolvable(f"node(s) didn't satisfy plugin(s) [{names}] simultaneously")
 
 
-def _attribute_to_plugin(status: Status, point: str, plugin: Plugin) -> Status:
+def _add_plugin_name_to_status(status: Status, point: str, plugin: Plugin) -> Status:
     """Attaches the plugin's name to a status. An error's message is also prefixed with the extension point
     and plugin.
     """

@@ -35,7 +35,7 @@ class Code(IntEnum):
     """
 
 
-REJECTIONS: Final = frozenset({Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, Code.PENDING})
+REJECTION_CODES: Final = frozenset({Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, Code.PENDING})
 
 
 _SUCCESS: Final = Code.SUCCESS
@@ -67,7 +67,7 @@ class Status(Struct, frozen=True):
     @property
     def is_rejected(self) -> bool:
         """Whether the plugin has found the pod unschedulable, as opposed to having failed."""
-        return self.code in REJECTIONS
+        return self.code in REJECTION_CODES
 
     @property
     def message(self) -> str:

@@ -36,7 +36,7 @@ from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionInput, 
 from kube.scheduler.preemption.units import PreemptionUnitFinder, select_victims_on_node
 from kube.scheduler.trial import PreemptionDryRun
 
-GROUPED: Final = "not eligible due to workload aware preemption enabled"
+POD_GROUP_INELIGIBLE_MESSAGE: Final = "not eligible due to workload aware preemption enabled"
 """The message for a pod that can't preempt on its own because it belongs to a PodGroup."""
 _PREEMPTION_IN_PROGRESS: Final = unresolvable("waiting for the preemption for this pod to be finished")
 _GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
@@ -44,7 +44,7 @@ _GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
 )
 _CACHE_SIZE: Final = 16
 """The number of distinct pod signatures for which preemption candidates are cached."""
-NOT_HELPFUL: Final = unresolvable("Preemption is not helpful for scheduling")
+PREEMPTION_NOT_HELPFUL_STATUS: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
@@ -78,7 +78,7 @@ class _PreemptionCandidateCache(Struct):
     answers: dict[int, tuple[int, PreemptionCandidate | Status]] = field(default_factory=dict)
 
 
-_NEVER: Final = (-1, NO_VICTIMS)
+_UNCACHED_RESULT: Final = (-1, NO_VICTIMS)
 
 
 class DefaultPreemption:
@@ -112,7 +112,7 @@ class DefaultPreemption:
         trial: PreemptionDryRun = rejected.trial
         self._attempts.inc()
         if pod.spec.scheduling_group is not None and self._pod_group_lister is not None:
-            return None, unschedulable(f"preemption: {GROUPED}")
+            return None, unschedulable(f"preemption: {POD_GROUP_INELIGIBLE_MESSAGE}")
         if pod.spec.preemption_policy == "Never":
             return None, unschedulable(f"preemption: {POLICY_NEVER_MESSAGE}")
         if pod.status.nominated_node_name and _has_terminating_victim(
@@ -161,7 +161,7 @@ class DefaultPreemption:
         """Finds enough candidate nodes, starting at a random node, and returns them with a diagnosis of the
         rejected nodes.
         """
-        why = Diagnosis(absent=NOT_HELPFUL)
+        why = Diagnosis(absent=PREEMPTION_NOT_HELPFUL_STATUS)
         rows = rejected.nodes_rejected_with_code(Code.UNSCHEDULABLE, trial.cache.columns)
         number = len(rows)
         if not number:
@@ -179,7 +179,7 @@ class DefaultPreemption:
         is_free = False
         with columns.suppress_change_log():
             for row in (*rows[offset:].tolist(), *rows[:offset].tolist()):
-                version, candidate = answers.get(row, _NEVER)
+                version, candidate = answers.get(row, _UNCACHED_RESULT)
                 if version != versions[row]:
                     candidate = self._select_victims_on_node(trial, row)
                     answers[row] = versions[row], candidate

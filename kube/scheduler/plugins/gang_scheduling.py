@@ -29,10 +29,10 @@ from kube.scheduler.framework.events import (
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
-SCHEDULED: Final = "PodGroupInitiallyScheduled"
+POD_GROUP_SCHEDULED_CONDITION: Final = "PodGroupInitiallyScheduled"
 """The PodGroup condition type. Once it is True, it never changes."""
 
-_REASONS: Final = {
+_CONDITION_REASON_BY_RESULT: Final = {
     "scheduled": "Scheduled",
     "unschedulable": "Unschedulable",
     "waiting_on_preemption": "Unschedulable",
@@ -42,7 +42,7 @@ _REASONS: Final = {
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]
 """A cached result of ``_completes_gang``: (new pod, pods of its PodGroup, number of those pods, result)."""
-_NO_POD: Final[_Joined] = None, {}, 0, False
+_EMPTY_GANG_CHECK_CACHE: Final[_Joined] = None, {}, 0, False
 
 
 class GangScheduling:
@@ -55,7 +55,7 @@ class GangScheduling:
             "Attempts to schedule PodGroups, by the result.",
             ("result", "profile"),
         )
-        self._joined = _NO_POD
+        self._joined = _EMPTY_GANG_CHECK_CACHE
         self._groups: Lister[PodGroup] | None = None
         with suppress(LookupError):  # if the API does not serve PodGroups, each pod is scheduled alone
             self._groups = handle.lister(PodGroup)
@@ -127,7 +127,7 @@ class GangScheduling:
         return is_complete and pod_group_key(new) == pod_group_key(pod)
 
     def object_changed(self, _old: Any, _new: Any) -> None:
-        self._joined = _NO_POD
+        self._joined = _EMPTY_GANG_CHECK_CACHE
 
     @staticmethod
     def _group_change_may_help(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
@@ -142,17 +142,17 @@ class GangScheduling:
     def record_attempt(self, pod: Pod, result: str, message: str = "") -> None:
         """Count an attempt, and write the condition of the pod's group if it changes."""
         self._attempts.get_or_create_series(result, pod.spec.scheduler_name).inc()
-        reason, status = _REASONS[result], "True" if result == "scheduled" else "False"
+        reason, status = _CONDITION_REASON_BY_RESULT[result], "True" if result == "scheduled" else "False"
         group = self.group_of(pod)
         if group is None:
             return
-        held = find_condition(group.status.conditions, SCHEDULED)
+        held = find_condition(group.status.conditions, POD_GROUP_SCHEDULED_CONDITION)
         if held is not None and (
             held.status == "True" or (held.status, held.reason, held.message) == (status, reason, message)
         ):
             return
         condition = Condition(
-            type=SCHEDULED,
+            type=POD_GROUP_SCHEDULED_CONDITION,
             status=status,
             reason=reason,
             message=message,

@@ -21,7 +21,7 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.inter_pod_affinity_counts import AffinityCounts
 
-_STATUSES: Final = (
+_STATUS_BY_FILTER_CODE: Final = (
     SUCCESS,
     unresolvable("node(s) didn't match pod affinity rules"),
     unschedulable("node(s) didn't match pod anti-affinity rules"),
@@ -29,11 +29,11 @@ _STATUSES: Final = (
 )
 _AFFINITY_MISMATCH, _ANTI_AFFINITY_MISMATCH, _EXISTING_ANTI_AFFINITY = 1, 2, 3
 
-_ASSIGNED_POD: Final = ClusterEvent(
+_ASSIGNED_POD_EVENT: Final = ClusterEvent(
     Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL)
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
 
 
 class InterPodAffinityArgs(Struct, frozen=True):
@@ -145,7 +145,7 @@ class InterPodAffinity(VectorPlugin):
         return 0
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
-        return _STATUSES[code]
+        return _STATUS_BY_FILTER_CODE[code]
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if self.name in state.data and state.read(self.name).liked else SKIP
@@ -169,9 +169,9 @@ class InterPodAffinity(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_ASSIGNED_POD, self._pod_change_may_help),
-            ClusterEventWithHint(_POD),
-            ClusterEventWithHint(_NODE, self._node_change_may_help),
+            ClusterEventWithHint(_ASSIGNED_POD_EVENT, self._pod_change_may_help),
+            ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT),
+            ClusterEventWithHint(_NODE_CHANGE_EVENT, self._node_change_may_help),
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:

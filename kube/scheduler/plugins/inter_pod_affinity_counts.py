@@ -11,7 +11,7 @@ from kube.scheduler.cache.affinity_terms import Key, ParsedAffinityTerm, PodTerm
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.labels import LabelColumn
 
-_NEVER: Final = 1 << 40
+_UNREACHABLE_DOMAIN_SIZE: Final = 1 << 40
 
 
 class TopologyDomainCounts:
@@ -104,7 +104,7 @@ class AffinityCounts:
         if key not in by_key:
             # Use a minimum domain size of 1 for required affinity. The first or last matching pod in any
             # domain affects all nodes (see ``is_first_self_affine_pod``).
-            reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
+            reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
 

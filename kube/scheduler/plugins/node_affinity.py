@@ -15,11 +15,11 @@ from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEve
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
-_NOT_ENFORCED: Final = 2
+_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+_ADDED_AFFINITY_MISMATCH_CODE: Final = 2
 """The rejection code for a node that the profile's ``addedAffinity`` excludes."""
-_ENFORCED: Final = unresolvable("node(s) didn't match scheduler-enforced node affinity")
-_CONFLICT: Final = unresolvable("pod affinity terms conflict")
+_ADDED_AFFINITY_MISMATCH_STATUS: Final = unresolvable("node(s) didn't match scheduler-enforced node affinity")
+_CONFLICTING_TERMS_STATUS: Final = unresolvable("pod affinity terms conflict")
 
 
 class NodeAffinity(VectorPlugin):
@@ -47,19 +47,19 @@ class NodeAffinity(VectorPlugin):
             names |= of_term
         if not facts.affinity.node_selector_terms:
             return None, SUCCESS
-        return (frozenset(names), SUCCESS) if names else (None, _CONFLICT)
+        return (frozenset(names), SUCCESS) if names else (None, _CONFLICTING_TERMS_STATUS)
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray | None:  # noqa: ARG002  # required by the interface
         rejected = self._unmatched_node_mask(pod, view)
         if self._required is None:
             return rejected
         enforced = match_nodes_to_selector(self._required, view.columns)[view.rows]
-        return np.where(enforced, 0 if rejected is None else rejected, _NOT_ENFORCED)
+        return np.where(enforced, 0 if rejected is None else rejected, _ADDED_AFFINITY_MISMATCH_CODE)
 
     codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
-        return _ENFORCED if code == _NOT_ENFORCED else self.rejection
+        return _ADDED_AFFINITY_MISMATCH_STATUS if code == _ADDED_AFFINITY_MISMATCH_CODE else self.rejection
 
     @staticmethod
     def _unmatched_node_mask(pod: PodInfo, view: RowView) -> Bools | None:
@@ -90,7 +90,7 @@ class NodeAffinity(VectorPlugin):
         return default_normalize_score(scores, reverse=False)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE, self._node_change_may_help),)
+        return (ClusterEventWithHint(_NODE_CHANGE_EVENT, self._node_change_may_help),)
 
     def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
         if self._required is not None and not matches_selector(self._required, node):

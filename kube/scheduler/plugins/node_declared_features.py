@@ -17,8 +17,10 @@ from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import unresolvable
 
-_FEATURE: Final = "RestartAllContainersOnContainerExits"
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_DECLARED_FEATURE)
+_RESTART_ALL_CONTAINERS_FEATURE: Final = "RestartAllContainersOnContainerExits"
+_NODE_CHANGE_EVENT: Final = ClusterEvent(
+    Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_DECLARED_FEATURE
+)
 
 
 class NodeDeclaredFeatures(VectorPlugin):
@@ -37,8 +39,12 @@ class NodeDeclaredFeatures(VectorPlugin):
         nodes = view.columns.nodes
         found = (nodes[row] for row in view.row_numbers())
         return np.fromiter(
-            (node is None or _FEATURE not in node.status.declared_features for node in found), np.bool_
+            (
+                node is None or _RESTART_ALL_CONTAINERS_FEATURE not in node.status.declared_features
+                for node in found
+            ),
+            np.bool_,
         )
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE),)
+        return (ClusterEventWithHint(_NODE_CHANGE_EVENT),)

@@ -33,22 +33,24 @@ TOO_MANY_PODS: Final = "Too many pods"
 MAX_UTILIZATION: Final = 100
 MAX_SHAPE_SCORE: Final = 10
 
-_PODS_BIT: Final = 1
+_TOO_MANY_PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
-_BITS: Final = 61
+_MAX_RESOURCES_IN_INT64_MASK: Final = 61
 """The maximum number of resources that an int64 rejection bitmask can hold. For a pod that requests more, the
 bitmasks are Python integers.
 """
-_FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
-_POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN)
-_DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
-_REQUESTS: Final = "NodeResourcesFit requests"
+_STANDARD_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
+_POD_DELETE_OR_SCALE_DOWN_EVENT: Final = ClusterEvent(
+    Resource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN
+)
+_DEVICE_CLASS_EVENT: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
+_REQUESTS_STATE_KEY: Final = "NodeResourcesFit requests"
 """The CycleState key under which ``filter_row`` caches the pod's resource requests, together with the nodes'
 amounts of those resources.
 """
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
 
@@ -103,7 +105,7 @@ class NodeResourcesFit(VectorPlugin):
         return [
             (name, amount)
             for name, amount in facts.requests.items()
-            if name in _FIRST
+            if name in _STANDARD_RESOURCES
             or (
                 name not in args.ignored_resources
                 and name.partition("/")[0] not in args.ignored_resource_groups
@@ -128,7 +130,7 @@ class NodeResourcesFit(VectorPlugin):
         """
         columns, rows = view.columns, view.rows
         requests = self._non_ignored_requests(pod.facts)
-        kind = np.int64 if len(requests) <= _BITS else np.object_
+        kind = np.int64 if len(requests) <= _MAX_RESOURCES_IN_INT64_MASK else np.object_
         codes: AnyArray = (columns.pod_count[rows] >= columns.allowed_pods[rows]).astype(kind)
         for i, (name, amount) in enumerate(requests):
             allocatable, requested = columns.resources.amounts_for_nodes(name, rows)
@@ -142,13 +144,13 @@ class NodeResourcesFit(VectorPlugin):
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         if columns.pod_count.item(row) >= columns.allowed_pods.item(row):
             return 1
-        requests = state.data.get(_REQUESTS)
+        requests = state.data.get(_REQUESTS_STATE_KEY)
         if requests is None:
             requests = [
                 (*columns.resources.live_allocatable_and_requested(name), name, amount)
                 for name, amount in self._non_ignored_requests(pod.facts)
             ]
-            state.write(_REQUESTS, requests)
+            state.write(_REQUESTS_STATE_KEY, requests)
         for whole, used, name, amount in requests:
             allocatable = whole[row]
             if used[row] + amount > allocatable and (allocatable or name not in self._devices):
@@ -156,7 +158,7 @@ class NodeResourcesFit(VectorPlugin):
         return 0
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
-        reasons = [TOO_MANY_PODS] if code & _PODS_BIT else []
+        reasons = [TOO_MANY_PODS] if code & _TOO_MANY_PODS_BIT else []
         for i, (name, _) in enumerate(self._non_ignored_requests(pod.facts)):
             if code & (_FIRST_REQUEST_BIT << i):
                 reasons.append(f"Insufficient {name}")
@@ -291,10 +293,10 @@ class NodeResourcesFit(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_POD_GONE, self._pod_change_may_help),
-            ClusterEventWithHint(_POD),
-            ClusterEventWithHint(_NODE, self._node_change_may_help),
-            ClusterEventWithHint(_DEVICE_CLASS, self._device_class_change_may_help),
+            ClusterEventWithHint(_POD_DELETE_OR_SCALE_DOWN_EVENT, self._pod_change_may_help),
+            ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT),
+            ClusterEventWithHint(_NODE_CHANGE_EVENT, self._node_change_may_help),
+            ClusterEventWithHint(_DEVICE_CLASS_EVENT, self._device_class_change_may_help),
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod, new: Pod | None) -> bool:

@@ -11,9 +11,9 @@ from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEve
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import unresolvable
 
-_TAINT: Final = Taint(key=UNSCHEDULABLE, effect=NO_SCHEDULE)
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS)
+_UNSCHEDULABLE_TAINT: Final = Taint(key=UNSCHEDULABLE, effect=NO_SCHEDULE)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS)
 
 
 class NodeUnschedulable(VectorPlugin):
@@ -22,22 +22,22 @@ class NodeUnschedulable(VectorPlugin):
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
-        if not columns.unschedulable_count or tolerates_taint(pod.facts.tolerations, _TAINT):
+        if not columns.unschedulable_count or tolerates_taint(pod.facts.tolerations, _UNSCHEDULABLE_TAINT):
             return None
         return columns.unschedulable[view.rows]
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_NODE, _node_change_may_help),
-            ClusterEventWithHint(_POD, _pod_change_may_help),
+            ClusterEventWithHint(_NODE_CHANGE_EVENT, _node_change_may_help),
+            ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT, _pod_change_may_help),
         )
 
 
 def _node_change_may_help(pod: Pod, old: Node | None, node: Node) -> bool:
     was_closed = old is None or old.spec.unschedulable
-    is_open = not node.spec.unschedulable or tolerates_taint(pod.spec.tolerations, _TAINT)
+    is_open = not node.spec.unschedulable or tolerates_taint(pod.spec.tolerations, _UNSCHEDULABLE_TAINT)
     return was_closed and is_open
 
 
 def _pod_change_may_help(_pod: Pod, _old: Pod, new: Pod) -> bool:
-    return tolerates_taint(new.spec.tolerations, _TAINT)
+    return tolerates_taint(new.spec.tolerations, _UNSCHEDULABLE_TAINT)

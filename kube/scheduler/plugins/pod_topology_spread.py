@@ -27,19 +27,23 @@ from kube.scheduler.plugins.spread_constraints import (
 )
 from kube.scheduler.plugins.taint_toleration import TaintToleration
 
-MISMATCH: Final = "node(s) didn't match pod topology spread constraints"
-_STATUSES: Final = (SUCCESS, unresolvable(f"{MISMATCH} (missing required label)"), unschedulable(MISMATCH))
+SPREAD_MISMATCH_MESSAGE: Final = "node(s) didn't match pod topology spread constraints"
+_STATUS_BY_FILTER_CODE: Final = (
+    SUCCESS,
+    unresolvable(f"{SPREAD_MISMATCH_MESSAGE} (missing required label)"),
+    unschedulable(SPREAD_MISMATCH_MESSAGE),
+)
 _MISSING, _SKEWED = 1, 2
-_IGNORED: Final = -1
+_IGNORED_NODE_SCORE: Final = -1
 """The raw score for a node that lacks a topology key."""
 
-_ASSIGNED_POD: Final = ClusterEvent(
+_ASSIGNED_POD_EVENT: Final = ClusterEvent(
     Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
-_POD: Final = ClusterEvent(
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(
     Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL | ActionType.UPDATE_POD_TOLERATIONS
 )
-_NODE: Final = ClusterEvent(
+_NODE_CHANGE_EVENT: Final = ClusterEvent(
     Resource.NODE,
     ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_NODE_LABEL | ActionType.UPDATE_NODE_TAINT,
 )
@@ -80,7 +84,7 @@ class SpreadCounts:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
             self.verdicts = self._compute_filter_codes()
-            """The filter result for the nodes of each domain, as an index into ``_STATUSES``."""
+            """The filter result for the nodes of each domain, as an index into ``_STATUS_BY_FILTER_CODE``."""
 
     def matches_pod(self, pod: Pod) -> bool:
         """Returns whether the pod counts for the constraint. Terminating pods do not count, and an empty
@@ -212,7 +216,7 @@ class PodTopologySpread(VectorPlugin):
         return 0
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
-        return _STATUSES[code]
+        return _STATUS_BY_FILTER_CODE[code]
 
     # Score
 
@@ -240,26 +244,28 @@ class PodTopologySpread(VectorPlugin):
             part += spread.constraint.max_skew - 1
             total += np.where(own, part, 0.0) if spread.lacking else part
         scores = np.rint(total).astype(np.int64)
-        return scores if scored is None else np.where(scored, scores, _IGNORED)
+        return scores if scored is None else np.where(scored, scores, _IGNORED_NODE_SCORE)
 
     def normalize_score(self, scores: Ints) -> Ints:
         """Normalizes the scores so that nodes with fewer matching pods score higher."""
         highest = array_max(scores) if len(scores) else 0
         if highest <= 0:
-            return np.where(scores == _IGNORED, 0, MAX_NODE_SCORE)
+            return np.where(scores == _IGNORED_NODE_SCORE, 0, MAX_NODE_SCORE)
         lowest = array_min(scores)
-        if lowest != _IGNORED:
+        if lowest != _IGNORED_NODE_SCORE:
             return MAX_NODE_SCORE * (highest + lowest - scores) // highest
-        lowest = array_min(scores[scores != _IGNORED])
-        return np.where(scores == _IGNORED, 0, MAX_NODE_SCORE * (highest + lowest - scores) // highest)
+        lowest = array_min(scores[scores != _IGNORED_NODE_SCORE])
+        return np.where(
+            scores == _IGNORED_NODE_SCORE, 0, MAX_NODE_SCORE * (highest + lowest - scores) // highest
+        )
 
     # Queueing hints
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_ASSIGNED_POD, self._pod_change_may_help),
-            ClusterEventWithHint(_POD, self._pending_pod_update_may_help),
-            ClusterEventWithHint(_NODE, self._node_change_may_help),
+            ClusterEventWithHint(_ASSIGNED_POD_EVENT, self._pod_change_may_help),
+            ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT, self._pending_pod_update_may_help),
+            ClusterEventWithHint(_NODE_CHANGE_EVENT, self._node_change_may_help),
         )
 
     def _hard_constraints(self, pod: Pod) -> list[ParsedSpreadConstraint]:

@@ -42,9 +42,9 @@ def is_in_pod_group(pod: Pod) -> bool:
     return pod.spec.scheduling_group is not None
 
 
-_HERE: Final = "kube.scheduler.plugins"
+_PLUGINS_PACKAGE: Final = "kube.scheduler.plugins"
 
-IN_TREE: Final[Mapping[str, PluginFactory]] = {
+IN_TREE_PLUGINS: Final[Mapping[str, PluginFactory]] = {
     "SchedulingGates": lambda _, __: SchedulingGates(),
     "PrioritySort": lambda _, __: PrioritySort(),
     "NodeUnschedulable": lambda _, __: NodeUnschedulable(),
@@ -54,17 +54,21 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "NodePorts": lambda _, __: NodePorts(),
     "NodeResourcesFit": lambda args, handle: NodeResourcesFit(args, handle.device_resources),
     "VolumeRestrictions": LazyPluginFactory(
-        f"{_HERE}.volumes.restrictions:VolumeRestrictions", uses_pvc_or_attachable_volume
+        f"{_PLUGINS_PACKAGE}.volumes.restrictions:VolumeRestrictions", uses_pvc_or_attachable_volume
     ),
     "NodeVolumeLimits": LazyPluginFactory(
-        f"{_HERE}.volumes.limits:NodeVolumeLimits", uses_pvc_or_attachable_volume
+        f"{_PLUGINS_PACKAGE}.volumes.limits:NodeVolumeLimits", uses_pvc_or_attachable_volume
     ),
     "VolumeBinding": LazyPluginFactory(
-        f"{_HERE}.volumes.binding:VolumeBinding", uses_pvc_or_attachable_volume
+        f"{_PLUGINS_PACKAGE}.volumes.binding:VolumeBinding", uses_pvc_or_attachable_volume
     ),
-    "VolumeZone": LazyPluginFactory(f"{_HERE}.volumes.zone:VolumeZone", uses_pvc_or_attachable_volume),
+    "VolumeZone": LazyPluginFactory(
+        f"{_PLUGINS_PACKAGE}.volumes.zone:VolumeZone", uses_pvc_or_attachable_volume
+    ),
     "DynamicResources": LazyPluginFactory(
-        f"{_HERE}.dynamic_resources:DynamicResources", uses_devices, idle="no new claims to deallocate"
+        f"{_PLUGINS_PACKAGE}.dynamic_resources:DynamicResources",
+        uses_devices,
+        idle="no new claims to deallocate",
     ),
     "PodTopologySpread": PodTopologySpread,
     "InterPodAffinity": InterPodAffinity,
@@ -73,7 +77,9 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "ImageLocality": lambda _, __: ImageLocality(),
     "DefaultBinder": lambda _, handle: DefaultBinder(handle.client, handle.sleep),
     "NodeDeclaredFeatures": LazyPluginFactory(
-        f"{_HERE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
+        f"{_PLUGINS_PACKAGE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
     ),
-    "GangScheduling": LazyPluginFactory(f"{_HERE}.gang_scheduling:GangScheduling", is_in_pod_group),
+    "GangScheduling": LazyPluginFactory(
+        f"{_PLUGINS_PACKAGE}.gang_scheduling:GangScheduling", is_in_pod_group
+    ),
 }

@@ -6,7 +6,7 @@ from kube.api.types.core_v1 import Pod
 from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
 
 
 class SchedulingGates:
@@ -20,4 +20,4 @@ class SchedulingGates:
         return unresolvable(f"waiting for scheduling gates: [{names}]")
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_POD),)
+        return (ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT),)

@@ -19,9 +19,9 @@ from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEve
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import unresolvable
 
-_HARD: Final = (NO_SCHEDULE, NO_EXECUTE)
-_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS)
+_HARD_TAINT_EFFECTS: Final = (NO_SCHEDULE, NO_EXECUTE)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS)
 
 
 class TaintToleration(VectorPlugin):
@@ -33,7 +33,9 @@ class TaintToleration(VectorPlugin):
         if taints.is_empty:
             return None
         tolerations = pod.facts.tolerations
-        rejected = [find_untolerated_taint(each, tolerations, _HARD) is not None for each in taints.sets]
+        rejected = [
+            find_untolerated_taint(each, tolerations, _HARD_TAINT_EFFECTS) is not None for each in taints.sets
+        ]
         if not any(rejected):
             return None
         return np.array(rejected)[taints.column[view.rows]]
@@ -51,7 +53,10 @@ class TaintToleration(VectorPlugin):
         return default_normalize_score(scores, reverse=True)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE, _node_change_may_help), ClusterEventWithHint(_POD))
+        return (
+            ClusterEventWithHint(_NODE_CHANGE_EVENT, _node_change_may_help),
+            ClusterEventWithHint(_PENDING_POD_UPDATE_EVENT),
+        )
 
 
 def _count_intolerable_taints(taints: tuple[Taint, ...], tolerations: list[Toleration]) -> int:
@@ -62,6 +67,8 @@ def _count_intolerable_taints(taints: tuple[Taint, ...], tolerations: list[Toler
 
 def _node_change_may_help(pod: Pod, old: Node | None, node: Node) -> bool:
     tolerations = pod.spec.tolerations
-    fitted = old is not None and find_untolerated_taint(old.spec.taints, tolerations, _HARD) is None
-    fits = find_untolerated_taint(node.spec.taints, tolerations, _HARD) is None
+    fitted = (
+        old is not None and find_untolerated_taint(old.spec.taints, tolerations, _HARD_TAINT_EFFECTS) is None
+    )
+    fits = find_untolerated_taint(node.spec.taints, tolerations, _HARD_TAINT_EFFECTS) is None
     return fits and not fitted

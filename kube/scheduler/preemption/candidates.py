@@ -15,7 +15,7 @@ from kube.apimachinery.labels import matches_without_validation, parse_selector_
 from kube.apimachinery.meta.accessor import find_condition
 from kube.scheduler.framework.status import unresolvable
 
-BY_SCHEDULER: Final = "PreemptionByScheduler"
+REASON_PREEMPTION_BY_SCHEDULER: Final = "PreemptionByScheduler"
 """The reason of the condition DisruptionTarget of a preempted pod."""
 POLICY_NEVER_MESSAGE: Final = "not eligible due to preemptionPolicy=Never."
 VICTIM_TERMINATING_MESSAGE: Final = "not eligible due to a terminating pod on the nominated node."
@@ -102,5 +102,5 @@ def is_preempted(pod: Pod) -> bool:
     return (
         pod.metadata.deletion_timestamp is not None
         and condition is not None
-        and (condition.status, condition.reason) == ("True", BY_SCHEDULER)
+        and (condition.status, condition.reason) == ("True", REASON_PREEMPTION_BY_SCHEDULER)
     )

@@ -31,7 +31,7 @@ from kube.scheduler.queue.unschedulable_pods import UnschedulablePods
 
 INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
-MAX_IN_UNSCHEDULABLE: Final = 300.0
+MAX_UNSCHEDULABLE_SECONDS: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
 """An idle scheduler retries pods before their back-off expires, but stops after this many rejections until
 the next cluster event. Otherwise each event would retry all waiting pods, which takes quadratic time.
@@ -45,7 +45,7 @@ _MAX_EVENT_BYTES: Final = 64 << 10
 attempt fails meanwhile, the event is assumed to help and the pod is retried after its back-off.
 """
 
-_PARKED: Final = (UNSCHEDULABLE, GATED)
+_SUBQUEUES_WAITING_FOR_EVENTS: Final = (UNSCHEDULABLE, GATED)
 """The parts of the queue in which pods wait for events."""
 
 SortKey = Callable[[Pod, float], Any]
@@ -123,7 +123,7 @@ class SchedulingQueue:
             self._enqueue(queued, "UnschedulablePodUpdate")
         elif queued.place is IN_FLIGHT:
             self.update_in_flight_pod(pod, may_help=bool(events))
-        elif queued.place in _PARKED and any(
+        elif queued.place in _SUBQUEUES_WAITING_FOR_EVENTS and any(
             self.hints.should_requeue(pod, queued.rejectors, event, old, pod) for event in events
         ):
             self._requeue(queued, "UnschedulablePodUpdate", now)
@@ -139,7 +139,7 @@ class SchedulingQueue:
                 queued.events = -_MAX_EVENTS
 
     def _replace_pod(self, queued: QueuedPod, pod: Pod) -> None:
-        if queued.place in _PARKED:
+        if queued.place in _SUBQUEUES_WAITING_FOR_EVENTS:
             self._unschedulable.replace(queued, pod)
         else:
             queued.pod = pod
@@ -199,13 +199,13 @@ class SchedulingQueue:
             self._rejections += 1
         else:
             queued.errors += 1
-        if rejectors and not self._missed_requeue_event_in_flight(queued):
+        if rejectors and not self._had_helpful_event_during_attempt(queued):
             self._move_pod_to_subqueue(queued, UNSCHEDULABLE)
             self._record_incoming_pod_metric(UNSCHEDULABLE, "ScheduleAttemptFailure")
         else:
             self._move_to_backoff(queued, "ScheduleAttemptFailure")
 
-    def _missed_requeue_event_in_flight(self, queued: QueuedPod) -> bool:
+    def _had_helpful_event_during_attempt(self, queued: QueuedPod) -> bool:
         missed = self._events - queued.events
         if missed > len(self._recent):
             return True
@@ -218,7 +218,10 @@ class SchedulingQueue:
 
         Nothing happens if the next attempt has already begun.
         """
-        if queued.place in (*_PARKED, BACKOFF) and queued.pod.metadata.uid in self._pods:
+        if (
+            queued.place in (*_SUBQUEUES_WAITING_FOR_EVENTS, BACKOFF)
+            and queued.pod.metadata.uid in self._pods
+        ):
             queued.timestamp = now
             queued.errors += 1
             self._move_to_backoff(queued, "ForceActivate")
@@ -268,7 +271,7 @@ class SchedulingQueue:
 
     def flush_unschedulable(self, now: float) -> int:
         """Requeues the pods that have been unschedulable for too long."""
-        found = self._unschedulable.older_than(now - MAX_IN_UNSCHEDULABLE)
+        found = self._unschedulable.older_than(now - MAX_UNSCHEDULABLE_SECONDS)
         for queued in found:
             queued.was_flushed = True
             self._requeue(queued, "UnschedulableTimeout", now)
@@ -279,7 +282,7 @@ class SchedulingQueue:
         end, oldest = self._backoff.next_expiry(), self._unschedulable.oldest()
         if oldest is None:
             return end
-        flush = oldest.timestamp + MAX_IN_UNSCHEDULABLE
+        flush = oldest.timestamp + MAX_UNSCHEDULABLE_SECONDS
         return flush if end is None else min(end, flush)
 
     def find_inconsistencies(self) -> Iterator[str]:
@@ -347,7 +350,7 @@ class SchedulingQueue:
 
     def _move_pod_to_subqueue(self, queued: QueuedPod, place: SubQueueName | None, gate: str = "") -> None:
         self.counts[queued.place] -= 1
-        if queued.place in _PARKED:
+        if queued.place in _SUBQUEUES_WAITING_FOR_EVENTS:
             self._unschedulable.remove(queued)
         queued.ticket = next(self._tickets)
         if place is None:
@@ -357,7 +360,7 @@ class SchedulingQueue:
         queued.gate = gate
         if gate:
             queued.rejectors |= {gate}
-        if place in _PARKED:
+        if place in _SUBQUEUES_WAITING_FOR_EVENTS:
             self._unschedulable.add(queued)
 
     def _record_incoming_pod_metric(self, queue: str, event: str) -> None:

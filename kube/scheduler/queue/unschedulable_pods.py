@@ -12,7 +12,7 @@ from kube.scheduler.framework.events import ClusterEvent, Resource
 from kube.scheduler.queue.hints import QueueingHints
 from kube.scheduler.queue.queued_pod import QueuedPod, SubQueueName
 
-_KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
+_CLAIM_KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
 _Claim = tuple[str, str, str]
 """The (kind, namespace, name) of a PVC or ResourceClaim."""
 _Group = tuple[str, str, frozenset[str]]
@@ -112,7 +112,7 @@ class PodsByClaim:
 
     def pods_using_claim(self, event: ClusterEvent, obj: Any) -> Mapping[str, QueuedPod] | None:
         """Returns the pods that use the event's claim, by UID, or None if the object is not a claim."""
-        if event.resource not in _KINDS:
+        if event.resource not in _CLAIM_KINDS:
             return None
         return self._users.get((event.resource, obj.metadata.namespace, obj.metadata.name), {})
 

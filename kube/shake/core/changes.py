@@ -18,8 +18,8 @@ _IMMUTABLE_DESCRIPTION: Final = re.compile(
     r"(?:^|[.\n] ?|\bis |\bare )immutable\b|\b(?:cannot|can't|may not|must not) be (?:changed|updated|modified)",
     re.IGNORECASE,
 )
-_AMOUNT: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
-_SIZE: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
+_NUMBER_WITH_UNIT_PATTERN: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
+_SIZE_FIELD_NAME_PATTERN: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
 _STORAGE_CLASS: Final = re.compile(r"\w*[sS]torageClass(?:Name)?=[a-z0-9](?:[-.a-z0-9]*[a-z0-9])?")
 _MAX_DEPTH: Final = 8
 
@@ -117,7 +117,7 @@ def generate_single_field_changes(sample: SampleCustomResource) -> list[SampleFi
             words, rank = f"add {field}", 3 if len(steps) == 2 else 4
         else:
             words, rank = f"set {field} to {msgspec.json.encode(value).decode()}", 1
-        if type(value) is int and value > (before or 0) and _SIZE.search(str(steps[-1])):
+        if type(value) is int and value > (before or 0) and _SIZE_FIELD_NAME_PATTERN.search(str(steps[-1])):
             rank = 0
         patch = create_merge_patch(old, _replace_at_path(old, steps, value))
         changes.append(
@@ -202,7 +202,7 @@ def _generate_alternative_values(value: Any, schema: Json, name: str) -> list[An
         near = (value + schema.get("multipleOf", 1), value - schema.get("multipleOf", 1))
         lowest = schema.get("minimum", min(value, 0))
         return [each for each in near if lowest <= each <= schema.get("maximum", each)]
-    if amount := _AMOUNT.fullmatch(value):  # a quantity, a duration or a percentage
+    if amount := _NUMBER_WITH_UNIT_PATTERN.fullmatch(value):  # a quantity, a duration or a percentage
         number = int(amount[1])
         return [f"{each}{amount[2]}" for each in (2 * number or 1, number // 2) if each]
     # For image fields, also try an invalid image name, to test how the operator recovers from a bad change.

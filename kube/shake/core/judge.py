@@ -9,7 +9,7 @@ from msgspec import Struct
 from kube.shake.core.masks import Fields, Path, VolatileFieldMasks, format_path
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun
-from kube.why.secrets import HIDDEN, redact
+from kube.why.secrets import REDACTED_PLACEHOLDER, redact
 
 _DIFFERS: Final = " differs in "
 _DELETING: Final = (".metadata", ".deletionTimestamp")
@@ -165,7 +165,7 @@ def _field_differences(
         if all(each == values[0] for each in values) or (all(values) and not value):
             is_secret = ref.kind == "Secret" and format_path(path).startswith(_SECRET_FIELDS)
             actual, usual = (
-                HIDDEN if is_secret and each else _format_values_redacted(each, secrets)
+                REDACTED_PLACEHOLDER if is_secret and each else _format_values_redacted(each, secrets)
                 for each in (value, values[0])
             )
             yield Difference(f"{ref}{_DIFFERS}{format_path(path)}", f"{actual} instead of {usual}")

@@ -13,7 +13,7 @@ from kube.shake.core.report import (
     has_budget_excluded_all_trials,
 )
 
-_TAGS: Final[dict[Verdict, str]] = {
+_XML_TAG_BY_VERDICT: Final[dict[Verdict, str]] = {
     "not confirmed": "error",
     "not reached": "error",
     "not run": "skipped",
@@ -36,7 +36,9 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
             tag, prefix = ("skipped", "known finding: ") if finding.is_known else ("failure", "")
             SubElement(case, tag, message=prefix + outcome.reason).text = format_finding(number, finding)
         elif outcome.verdict != "clean":
-            SubElement(case, _TAGS[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}")
+            SubElement(
+                case, _XML_TAG_BY_VERDICT[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}"
+            )
     if has_budget_excluded_all_trials(result):
         error = NOTHING_CHECKED
     if error:

@@ -41,17 +41,17 @@ _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
 """The most seconds that a fault-free run is extended to confirm the operator's polling period."""
-_TEST_TIMEOUTS: Final = 10
+_TEST_TIMEOUT_MULTIPLIER: Final = 10
 """The test may run for this many times the configured timeout. It is stopped earlier if no object changes for
 one timeout.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
 """A run with more changes than this is assumed to be in an endless loop."""
-_ENDLESS: Final = "the test does not end"
-UNSETTLED: Final = "the cluster never settles"
+_TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
+NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
-GAVE_UP: Final = "the test gives up while a state is hidden"
+HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
 """The failure message for a test that may have timed out only because watch events were hidden from the
 operator for too long. This is not reported as a bug; the trial is repeated with a shorter fault.
 """
@@ -147,7 +147,7 @@ class TrialStateMachine:
         self._now = 0.0
         self._deadline = self._timeout
         """The deadline of the current step: operator startup, the test, or settling."""
-        self._test_seconds_left = _TEST_TIMEOUTS * self._timeout
+        self._test_seconds_left = _TEST_TIMEOUT_MULTIPLIER * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
         """The time by which the operator should have started up. The wait for a period without writes begins
         only then.
@@ -173,7 +173,7 @@ class TrialStateMachine:
                 self.phase = TrialPhase.SETTLING
             is_settling = self.phase in (TrialPhase.WARMING_UP, TrialPhase.SETTLING)
             if changes > _MAX_CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
-                raise RunFailedError(UNSETTLED)
+                raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
     def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
         """Records the result of a comparison with the baseline. ``timers`` is the number of seconds until the
@@ -231,7 +231,9 @@ class TrialStateMachine:
 
     def _finish_testing_phase(self, seen: TrialTickObservation) -> TrialCommand | None:
         if seen.test_ending and not seen.is_at_checkpoint:
-            raise RunFailedError(GAVE_UP if self._has_hidden_long else TEST_FAILS, seen.test_ending)
+            raise RunFailedError(
+                HIDDEN_STATE_TIMEOUT_MESSAGE if self._has_hidden_long else TEST_FAILS, seen.test_ending
+            )
         self._test_seconds_left = self._deadline - self._now
         self._enter_phase(TrialPhase.SETTLING, self._timeout)
         self.has_passed = not seen.is_at_checkpoint
@@ -260,9 +262,12 @@ class TrialStateMachine:
             and self._quiet_seconds >= self._timeout
             and self._paused_since is None
         ):
-            raise RunFailedError(_ENDLESS, f"nothing has changed for {self._timeout:.0f} s")
+            raise RunFailedError(_TEST_TIMEOUT_MESSAGE, f"nothing has changed for {self._timeout:.0f} s")
         if self.phase is TrialPhase.TESTING and self._now >= self._deadline:
-            raise RunFailedError(_ENDLESS, f"it was stopped after {_TEST_TIMEOUTS * self._timeout:.0f} s")
+            raise RunFailedError(
+                _TEST_TIMEOUT_MESSAGE,
+                f"it was stopped after {_TEST_TIMEOUT_MULTIPLIER * self._timeout:.0f} s",
+            )
 
     @property
     def _quiet_seconds(self) -> float:

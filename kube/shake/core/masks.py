@@ -15,9 +15,9 @@ Path = tuple[str, ...]
 Fields = dict[Path, list[str]]
 """Maps each path to its sorted JSON-encoded values. List items can share a path, and their order is ignored."""
 
-TOUCH: Final = "kube-actors.dev/shaken"
+VERSION_BUMP_ANNOTATION: Final = "kube-actors.dev/shaken"
 """The annotation that is added and removed again to give an object a new resourceVersion."""
-LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
+LEADER_ELECTION_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
 """Older clients use this annotation on a ConfigMap or Endpoints for leader election, instead of a Lease."""
 
 _ALWAYS_IGNORED: Final = (
@@ -39,20 +39,20 @@ _ALWAYS_IGNORED: Final = (
     "*.observedGeneration",
     "*.endpoints.kubernetes.io/last-change-trigger-time",
     "*.resourceVersion",
-    f"*.{TOUCH}",
-    f"*.{LEADER}",
+    f"*.{VERSION_BUMP_ANNOTATION}",
+    f"*.{LEADER_ELECTION_ANNOTATION}",
 )
-_UID: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_TIME: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
-_ADDRESS: Final = (
+_UID_PATTERN: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+_TIMESTAMP_PATTERN: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
+_IP_ADDRESS_PATTERN: Final = (
     r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)"
     r"|(?<!\d)\d{1,3}(?:-\d{1,3}){3}(?=\.)"  # an IPv4 address with dashes, as in a pod's DNS name
     r"|(?<![\w:])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}"
 )
-_VARYING: Final = re.compile(
-    f"(?P<uid>{_UID})|(?P<time>{_TIME})|(?P<address>{_ADDRESS})|(?<=kube-api-access-)(?P<random>\\w{{5}})"
+_VOLATILE_VALUE_PATTERN: Final = re.compile(
+    f"(?P<uid>{_UID_PATTERN})|(?P<time>{_TIMESTAMP_PATTERN})|(?P<address>{_IP_ADDRESS_PATTERN})|(?<=kube-api-access-)(?P<random>\\w{{5}})"
 )
-_SUFFIX: Final = re.compile(r"[bcdfghjklmnpqrstvwxz2456789]{5}(?![a-z0-9])")
+_GENERATED_NAME_SUFFIX_PATTERN: Final = re.compile(r"[bcdfghjklmnpqrstvwxz2456789]{5}(?![a-z0-9])")
 SUFFIX_LENGTH: Final = 5
 
 
@@ -76,8 +76,10 @@ class VolatileFieldMasks:
         """Replaces UIDs, timestamps and IP addresses with placeholders, and the given generated-name suffixes
         with ``*``.
         """
-        text = _VARYING.sub(self._placeholder_for_match, text)
-        return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
+        text = _VOLATILE_VALUE_PATTERN.sub(self._placeholder_for_match, text)
+        return _GENERATED_NAME_SUFFIX_PATTERN.sub(
+            lambda found: "*" if found[0] in suffixes else found[0], text
+        )
 
     def _placeholder_for_match(self, found: re.Match[str]) -> str:
         is_kept = found.lastgroup == "address" and not self._is_cluster_address(found[0].replace("-", "."))

@@ -33,7 +33,7 @@ _REJECTION_KEYWORDS: Final = re.compile(
     re.IGNORECASE,
 )
 _WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
-_CONDITION: Final = re.compile(r" differs in status\.conditions\[")
+_CONDITION_DIFFERENCE_PATTERN: Final = re.compile(r" differs in status\.conditions\[")
 
 
 class SpecChangeRuns(Struct, frozen=True, kw_only=True):
@@ -141,7 +141,9 @@ class HistoryIndependenceChecker:
         ):
             # An extra condition is not a bug, because operators usually keep a condition once they have set
             # it.
-            is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
+            is_history = _CONDITION_DIFFERENCE_PATTERN.search(each.what) and each.detail.endswith(
+                " instead of nothing"
+            )
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
                 yield each

@@ -121,9 +121,12 @@ def estimate_pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -
     them, such as heartbeats, are always pending.
     """
     delays = (
-        _DELAYS[ref.kind](obj.get("metadata", {}), obj.get("spec", {}), obj.get("status", {}))
+        _DELAY_ESTIMATOR_BY_KIND[ref.kind](
+            obj.get("metadata", {}), obj.get("spec", {}), obj.get("status", {})
+        )
         for ref, encoded in objects
-        if ref.kind in _DELAYS and (obj := msgspec.json.decode(encoded)).get("apiVersion") in _BUILT_IN
+        if ref.kind in _DELAY_ESTIMATOR_BY_KIND
+        and (obj := msgspec.json.decode(encoded)).get("apiVersion") in _BUILT_IN_API_VERSIONS
     )
     return max(
         (
@@ -175,8 +178,8 @@ def _job_ttl_or_retry_delay_seconds(_metadata: Json, spec: Json, status: Json) -
     return 0.0 if status.get("failed") and not status.get("active") and not spec.get("suspend") else None
 
 
-_BUILT_IN: Final = ("v1", "apps/v1", "batch/v1")
-_DELAYS: Final = {
+_BUILT_IN_API_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
+_DELAY_ESTIMATOR_BY_KIND: Final = {
     "Pod": _pending_pod_delay,
     "Job": _job_ttl_or_retry_delay_seconds,
     **dict.fromkeys(

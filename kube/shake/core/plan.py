@@ -28,7 +28,7 @@ Action = Literal[
     "change",
 ]
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
-NO_OLD_STATES: Final = "with old states, which its lists do not allow"
+NO_STALE_LISTS_SKIP_REASON: Final = "with old states, which its lists do not allow"
 
 _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
@@ -226,7 +226,7 @@ def _iter_faults_for_operator_write(
     # changed the spec.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
-        yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
+        yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_STALE_LISTS_SKIP_REASON
 
 
 def _rank_hidden_state_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:

@@ -15,8 +15,8 @@ from kube.simulation.scenario.names import format_name_list, object_reference
 from kube.simulation.scenario.reporting.words import pluralize
 from kube.simulation.scenario.result import Result
 
-_BLOCKED: Final = "blocked drain of"
-_FAILURE_AT: Final = 30
+_BLOCKED_DRAIN_LABEL: Final = "blocked drain of"
+_ZONE_FAILURE_START_SECONDS: Final = 30
 _RECOVERY_SECONDS: Final = 900
 """The seconds allowed for recovering from a lost node. This covers detecting the loss, the default
 five-minute toleration, and starting replacement pods.
@@ -54,7 +54,7 @@ def check_workloads_survive_outages(
     for zone, size in sorted(zones.items()):
         fields = {
             "duration": _RECOVERY_SECONDS + _EVICTION_SECONDS_PER_NODE * size,
-            "failures": [{"zone": zone, "at": _FAILURE_AT}],
+            "failures": [{"zone": zone, "at": _ZONE_FAILURE_START_SECONDS}],
         }
         effects += _zone_loss_impacts(zone, run(f"lose-zone-{zone}", fields), needed)
     effects = [
@@ -67,7 +67,9 @@ def check_workloads_survive_outages(
     ]
     harms = [each for each in effects if not each.survives]
     harms += (
-        _WorkloadImpact(step.blocker or "-", _BLOCKED, step.node, "-", False, False, step.obstacle)
+        _WorkloadImpact(
+            step.blocker or "-", _BLOCKED_DRAIN_LABEL, step.node, "-", False, False, step.obstacle
+        )
         for step in drains.steps[1:]
         if not step.completed
     )
@@ -80,7 +82,7 @@ def check_workloads_survive_outages(
             harms, len(judged), len(zones), len(drains.steps) - 1, is_complete=not unchecked
         ),
         headings=("workload", "fails at", "fewest ready", "replaced"),
-        rows=tuple(map(_format_harm_table_row, grouped.values())),
+        rows=tuple(map(_format_impact_table_row, grouped.values())),
         reasons=(
             *(f"Not checked: {each}" for each in unchecked),
             *format_note_if_any_names("These survive, but their lost replicas are not replaced", reduced),
@@ -137,7 +139,7 @@ def _iter_drain_workload_impacts(result: Result, needed: ReadyThreshold) -> Iter
             )
 
 
-def _format_harm_table_row(harms: Sequence[_WorkloadImpact]) -> tuple[str, ...]:
+def _format_impact_table_row(harms: Sequence[_WorkloadImpact]) -> tuple[str, ...]:
     first, places = harms[0], format_name_list([each.place for each in harms])
     return first.workload, f"{first.action} {places}", first.fewest, "yes" if first.is_replaced else "no"
 
@@ -150,7 +152,7 @@ def _format_survival_summary(
     )
     if not harms:
         return f"{'Yes' if is_complete else 'Not all could be checked'}: {pluralize(workloads, 'workload')} survived {tried}."
-    blocked = sum(each.action == _BLOCKED for each in harms)
-    harmed = len({each.workload for each in harms if each.action != _BLOCKED})
+    blocked = sum(each.action == _BLOCKED_DRAIN_LABEL for each in harms)
+    harmed = len({each.workload for each in harms if each.action != _BLOCKED_DRAIN_LABEL})
     stuck = f" {pluralize(blocked, 'drain')} did not complete." if blocked else ""
     return f"No: {harmed:,} of {pluralize(workloads, 'workload')} did not survive {tried}.{stuck}"

@@ -32,7 +32,7 @@ from kube.simulation.scenario.names import object_reference
 from kube.simulation.scenario.steps import FIELD_MANAGER, AdminActionRunner
 from kube.why.evidence import Finding
 
-_INVALID: Final = (400, 422)
+_VALIDATION_ERROR_CODES: Final = (400, 422)
 
 
 class _ReportingNodeFailureInjector(NodeFailureInjector):
@@ -124,7 +124,7 @@ class ScenarioPlayer:
         except LookupError as error:  # the object's CRD is not established, or a later step applies it
             raise self._loaded.build_field_error(place, str(error)) from None
         except ApiError as error:
-            if error.code in _INVALID:
+            if error.code in _VALIDATION_ERROR_CODES:
                 inner = (
                     config_files.parse_path(error.causes[0].field)
                     if isinstance(manifest, dict) and error.causes

@@ -27,11 +27,11 @@ from kube.simulation.scenario.measuring.collector import (
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.periods import DurationHistogram, PeriodGauge, count_started_periods
 
-MAX_ROWS: Final = 90
+MAX_HEATMAP_ROWS: Final = 90
 """If there are more nodes than this, adjacent nodes share a row in the heat map."""
-WINDOW: Final = 4
+WAIT_SMOOTHING_PERIODS: Final = 4
 """Scheduling wait times are smoothed over this many periods before and after each period."""
-OTHER: Final = "(other)"
+OTHER_WORKLOAD_NAME: Final = "(other)"
 """The workload name used for pods that belong to no scenario workload."""
 
 
@@ -399,7 +399,7 @@ def build_scenario_result(
             if each is not PodStage.ENDED
         },
         wait={
-            name or OTHER: _round_values(_rolling_p95_wait(record.waits_then, periods))
+            name or OTHER_WORKLOAD_NAME: _round_values(_rolling_p95_wait(record.waits_then, periods))
             for name, record in collector.workloads.items()
         },
         decisions=_round_values(collector.bound.rates(now)),
@@ -444,7 +444,7 @@ def _rolling_p95_wait(waits: Mapping[int, DurationHistogram], periods: range) ->
     last = 0.0
     for period in periods:
         around = DurationHistogram()
-        for near in range(period - WINDOW, period + WINDOW + 1):
+        for near in range(period - WAIT_SMOOTHING_PERIODS, period + WAIT_SMOOTHING_PERIODS + 1):
             if near in waits:
                 around.merge(waits[near])
         if around.count:
@@ -461,7 +461,7 @@ def _build_workload_result(
 ) -> WorkloadResult:
     own = [(count, message) for (owner, message), count in reasons.items() if owner == name]
     return WorkloadResult(
-        name=name or OTHER,
+        name=name or OTHER_WORKLOAD_NAME,
         created=record.created,
         waiting=waiting,
         succeeded=record.succeeded,
@@ -478,18 +478,18 @@ def _build_workload_result(
     )
 
 
-_NUMBER: Final = re.compile(r"(\d+)")
+_DIGITS_PATTERN: Final = re.compile(r"(\d+)")
 
 
 def _build_node_rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
     """Sorts the nodes by zone and name, and groups them into as many rows as the report can show."""
 
     def node_sort_key(name: str) -> tuple[str, list[str | int]]:
-        parts = _NUMBER.split(name)
+        parts = _DIGITS_PATTERN.split(name)
         return nodes[name].zone, [int(part) if index % 2 else part for index, part in enumerate(parts)]
 
     names = sorted(nodes, key=node_sort_key)
-    size = -(-len(names) // MAX_ROWS) or 1
+    size = -(-len(names) // MAX_HEATMAP_ROWS) or 1
     rows: list[NodeRow] = []
     while names:
         zone = nodes[names[0]].zone

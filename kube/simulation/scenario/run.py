@@ -33,7 +33,7 @@ from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.observer import ClusterObserver
 from kube.simulation.scenario.player import ScenarioPlayer
-from kube.simulation.scenario.result import OTHER, Outage, Result, build_scenario_result
+from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Outage, Result, build_scenario_result
 from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
@@ -136,7 +136,7 @@ class ScenarioRun:
 
     def _node_group_and_price(self, node: Node) -> tuple[str, float | None]:
         group = find_node_group(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
-        return (OTHER, None) if group is None else (group.name, group.price)
+        return (OTHER_WORKLOAD_NAME, None) if group is None else (group.name, group.price)
 
     async def run_scenario(self) -> Result:
         """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be invalid."""
@@ -259,7 +259,7 @@ class ScenarioRun:
                 )
 
 
-_EFFECTS: Final[dict[FailureKind, str]] = {
+_DESCRIPTION_BY_FAILURE_KIND: Final[dict[FailureKind, str]] = {
     "power": "without power",
     "partition": "cut off",
     "heartbeats": "without heartbeats",
@@ -276,7 +276,7 @@ def _scheduled_outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
             Outage(
                 begin=each.at,
                 end=min(end, each.at + each.duration),
-                what=f"{f'zone {each.zone}' if each.zone else each.node} {_EFFECTS[each.kind]}",
+                what=f"{f'zone {each.zone}' if each.zone else each.node} {_DESCRIPTION_BY_FAILURE_KIND[each.kind]}",
             )
             for each in scenario.failures
             if isinstance(each.at, float) and isinstance(each.duration, float)

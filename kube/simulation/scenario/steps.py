@@ -27,8 +27,8 @@ from kube.simulation.scenario.result import DrainImpact, StepResult, list_availa
 FIELD_MANAGER: Final = "kube-simulate"
 _EVICTION_RETRY_SECONDS: Final = 5.0
 """Seconds between retries of a rejected eviction, as in ``kubectl drain``."""
-_POLL: Final = 1.0
-_TIMEOUT: Final = 600.0
+_POLL_SECONDS: Final = 1.0
+_DEFAULT_DRAIN_TIMEOUT_SECONDS: Final = 600.0
 """The default per-node timeout of a node-by-node drain, in seconds."""
 _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
 """The controller kinds that replace an evicted pod."""
@@ -145,7 +145,7 @@ class AdminActionRunner:
             )
             if self._now() >= deadline:
                 return False
-            await asyncio.sleep(_POLL)
+            await asyncio.sleep(_POLL_SECONDS)
         self._update_step_result(entry, obstacle=waited_for)
         return True
 
@@ -200,7 +200,9 @@ class AdminActionRunner:
         for node in sorted(nodes, key=self._removal_sort_key) if removes else nodes:
             name = node.metadata.name
             entry = self._add_step_result(f"{'remove' if removes else 'drain'} {name}", name)
-            is_done = await self._drain_single_node(node, entry, step.timeout or _TIMEOUT, removes=removes)
+            is_done = await self._drain_single_node(
+                node, entry, step.timeout or _DEFAULT_DRAIN_TIMEOUT_SECONDS, removes=removes
+            )
             self._update_step_result(entry, end=self._now(), completed=is_done)
             completed &= is_done or removes
         return completed
@@ -254,7 +256,7 @@ class AdminActionRunner:
                 return all(_has_regained_ready_replicas(each, losses) for each in losses)
             if self._now() >= deadline:
                 return False
-            await asyncio.sleep(_POLL)
+            await asyncio.sleep(_POLL_SECONDS)
 
     async def _measure_impact(self, replicas: WorkloadAvailabilityStats, losses: Losses) -> DrainImpact:
         await self._explain(replicas)

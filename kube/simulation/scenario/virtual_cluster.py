@@ -16,7 +16,7 @@ from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.inputs.omissions import KWOK
 
-_WORKLOAD_GROUPS: Final = frozenset(
+_HEARTBEAT_INDEPENDENT_API_GROUPS: Final = frozenset(
     (
         *("", "apps", "autoscaling", "batch", "policy", "networking.k8s.io", "rbac.authorization.k8s.io"),
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
@@ -26,7 +26,7 @@ _WORKLOAD_GROUPS: Final = frozenset(
 admission policies that could reject a heartbeat, heartbeats must stay on.
 """
 
-_FOREVER: Final = 10**9
+_ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9
 
 DISABLED_CONTROLLERS: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
 """The controllers that are disabled in virtual time. They are not needed, because nothing connects to
@@ -61,7 +61,9 @@ class _EventFilteringTransport:
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        lasting = replace(request.options, timeout_seconds=_FOREVER, allow_watch_bookmarks=False)
+        lasting = replace(
+            request.options, timeout_seconds=_ENDLESS_WATCH_TIMEOUT_SECONDS, allow_watch_bookmarks=False
+        )
         return await self._inner.watch(replace(request, options=lasting), sink)
 
     async def aclose(self) -> None:
@@ -87,7 +89,7 @@ def _needs_node_heartbeats(obj: Any) -> bool:
     if isinstance(obj, CustomObject | CustomResourceDefinition):
         return obj.api_version.startswith(KWOK)
     return (
-        obj.api_version.rpartition("/")[0] not in _WORKLOAD_GROUPS
+        obj.api_version.rpartition("/")[0] not in _HEARTBEAT_INDEPENDENT_API_GROUPS
         or obj.kind == "Node"
         or LEASE_NAMESPACE in (obj.metadata.namespace, obj.metadata.name)
     )

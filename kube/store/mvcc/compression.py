@@ -16,15 +16,15 @@ from kube.store.kv import KeyValue
 
 _MIN_VALUE_BYTES: Final = 200
 """Values smaller than this many bytes are not worth compressing."""
-_FORMAT: Final = -zlib.MAX_WBITS
+_RAW_DEFLATE_WBITS: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
 """The size of the compression dictionary. Deflate can't look back much further than this."""
 _MIN_VALUES_PER_DICTIONARY: Final = 256
 """A compression dictionary is replaced only after it has been used for this many values. This limits the
 number of old dictionaries, which stay in memory for as long as a value uses them.
 """
-_MAX_KINDS: Final = 200
-_SIZE_BYTES: Final = 4
+_MAX_PREFIX_COMPRESSORS: Final = 200
+_LENGTH_PREFIX_BYTES: Final = 4
 
 
 class CompressedValue(Struct, frozen=True, gc=False, eq=False):
@@ -37,10 +37,12 @@ class CompressedValue(Struct, frozen=True, gc=False, eq=False):
     dictionary: bytes
 
     def decompress(self) -> bytes:
-        return zlib.decompressobj(_FORMAT, self.dictionary).decompress(self.data[_SIZE_BYTES:])
+        return zlib.decompressobj(_RAW_DEFLATE_WBITS, self.dictionary).decompress(
+            self.data[_LENGTH_PREFIX_BYTES:]
+        )
 
     def __len__(self) -> int:
-        return int.from_bytes(self.data[:_SIZE_BYTES])
+        return int.from_bytes(self.data[:_LENGTH_PREFIX_BYTES])
 
     def __eq__(self, other: object) -> bool:
         return self.decompress() == (other.decompress() if isinstance(other, CompressedValue) else other)
@@ -62,13 +64,15 @@ class _PrefixCompressor:
 
     def _extend_dictionary(self, value: bytes) -> None:
         self._dictionary = (self._dictionary + value)[-_DICTIONARY_BYTES:]
-        self._deflate = zlib.compressobj(3, zlib.DEFLATED, _FORMAT, 5, zlib.Z_FIXED, self._dictionary)
+        self._deflate = zlib.compressobj(
+            3, zlib.DEFLATED, _RAW_DEFLATE_WBITS, 5, zlib.Z_FIXED, self._dictionary
+        )
         self._compressed = 0
 
     def compress(self, value: bytes) -> CompressedValue | None:
         """Returns None if compression would not at least halve the value's size."""
         deflate = self._deflate.copy()
-        data = b"".join((len(value).to_bytes(_SIZE_BYTES), deflate.compress(value), deflate.flush()))
+        data = b"".join((len(value).to_bytes(_LENGTH_PREFIX_BYTES), deflate.compress(value), deflate.flush()))
         self._compressed += 1
         compressed = CompressedValue(data, self._dictionary) if len(data) < len(value) // 2 else None
         if len(data) > len(value) // 4 and self._compressed >= _MIN_VALUES_PER_DICTIONARY:
@@ -80,7 +84,7 @@ class Compressor:
     """Compresses the values of one keyspace."""
 
     def __init__(self) -> None:
-        self._kinds: LruCache[bytes, _PrefixCompressor] = LruCache(_MAX_KINDS)
+        self._kinds: LruCache[bytes, _PrefixCompressor] = LruCache(_MAX_PREFIX_COMPRESSORS)
 
     def compress(self, kv: KeyValue) -> bool:
         """Compresses the value of ``kv`` in place. Returns whether compression was attempted."""

@@ -53,9 +53,9 @@ class WatchIndex(Generic[T]):
     def remove(self, key: bytes, range_end: bytes, item: T) -> None:
         prefix = _key_range_to_prefix(key, range_end)
         if not range_end:
-            _discard_from_keyed_set(self._keys, key, item)
+            _remove_from_multimap(self._keys, key, item)
         elif prefix is None:
-            _discard_from_keyed_set(self._ranges, (key, range_end), item)
+            _remove_from_multimap(self._ranges, (key, range_end), item)
         else:
             node = self._get_or_create_node(prefix)
             del node.items[item]
@@ -122,7 +122,7 @@ def _collect_items_of_ancestors(found: list[T], node: _PrefixNode[T] | None) -> 
 K = TypeVar("K")
 
 
-def _discard_from_keyed_set(items: dict[K, dict[T, None]], key: K, item: T) -> None:
+def _remove_from_multimap(items: dict[K, dict[T, None]], key: K, item: T) -> None:
     of_key = items[key]
     del of_key[item]
     if not of_key:

@@ -281,7 +281,7 @@ class WatchableStore:
 
     # ---- dispatch
 
-    def queue_journal_as_watch_events(self, notes: Mapping[bytes, object] | None = None) -> None:
+    def queue_events_for_new_changes(self, notes: Mapping[bytes, object] | None = None) -> None:
         """Converts the changes of an applied request into pending events for the matching groups.
 
         ``notes`` maps keys to extra objects from the writer, which are passed on to in-process watches.

@@ -33,15 +33,15 @@ __all__ = ["TRANSITIONS", "ProposalDroppedError", "Raft", "Role"]
 _LEADER = Role.LEADER
 _Handlers = dict[type, Callable[[Any, Any], None]]
 
-_FROM_LEADER: _Handlers = {
+_LEADER_MESSAGE_HANDLERS: _Handlers = {
     AppendEntries: follower.on_append,
     Heartbeat: follower.on_heartbeat,
     InstallSnapshot: follower.on_snapshot,
 }
-_CANDIDATE: _Handlers = {
+_CANDIDATE_HANDLERS: _Handlers = {
     RequestVote: election.on_request_vote,
     VoteResponse: election.on_vote_response,
-    **_FROM_LEADER,
+    **_LEADER_MESSAGE_HANDLERS,
 }
 
 
@@ -53,10 +53,10 @@ class Raft(RaftState):
             RequestVote: election.on_request_vote,
             ReadIndexResponse: follower.on_read_index_response,
             TimeoutNow: election.on_timeout_now,
-            **_FROM_LEADER,
+            **_LEADER_MESSAGE_HANDLERS,
         },
-        Role.PRE_CANDIDATE: _CANDIDATE,
-        Role.CANDIDATE: _CANDIDATE,
+        Role.PRE_CANDIDATE: _CANDIDATE_HANDLERS,
+        Role.CANDIDATE: _CANDIDATE_HANDLERS,
         Role.LEADER: {
             RequestVote: election.on_request_vote,
             AppendResponse: replication.on_append_response,
@@ -129,9 +129,9 @@ class Raft(RaftState):
         log.extend(entries, last, term)
         committed, thrifty, needed = log.committed, config.thrifty, self.needed
         if thrifty:
-            if committed - self.told_commit >= thrifty:
-                self.told_commit = committed
-            committed = self.told_commit
+            if committed - self.announced_commit >= thrifty:
+                self.announced_commit = committed
+            committed = self.announced_commit
         for member, progress in self.peers:
             if thrifty:
                 if needed <= 0 and last < progress.next + thrifty:

@@ -55,6 +55,7 @@ class RaftState:
 
     __slots__ = (
         "acknowledged",
+        "announced_commit",
         "applied",
         "conf",
         "config",
@@ -79,7 +80,6 @@ class RaftState:
         "rng",
         "role",
         "term",
-        "told_commit",
         "transferee",
         "uncommitted_size",
         "urged",
@@ -137,7 +137,7 @@ class RaftState:
         """The number of other members that must have an entry before it can be committed."""
         self.acknowledged = 0
         """The highest index that any peer has acknowledged to this leader."""
-        self.told_commit = 0
+        self.announced_commit = 0
         """The commit index that the leader sends to followers if ``config.thrifty`` is set. It lags behind
         the real commit index by at most ``config.thrifty`` entries.
         """

@@ -45,11 +45,11 @@ class WalRecord(Struct, frozen=True):
 
 def encode_frame(payload: bytes, *, offset: int, synced: int, salt: int) -> bytes:
     """Returns the framed record to be written at ``offset`` in its segment."""
-    crc = zlib.crc32(payload, _head_crc(len(payload), synced, offset=offset, salt=salt))
+    crc = zlib.crc32(payload, _frame_header_crc(len(payload), synced, offset=offset, salt=salt))
     return b"".join((_FRAME.pack(MAGIC, len(payload), synced, crc), payload))
 
 
-def _head_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
+def _frame_header_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
     """Returns the CRC of the frame header, which seeds the CRC of the payload."""
     seed = (salt + offset * _SPREAD) & 0xFFFFFFFF
     return zlib.crc32(_FRAME.pack(MAGIC, length, synced, 0), seed)
@@ -74,7 +74,7 @@ def is_valid_record(head: bytes | memoryview, payload: bytes | memoryview, *, of
     magic, length, synced, crc = _FRAME.unpack(head)
     if magic != MAGIC or len(payload) != length:
         return False
-    expected = zlib.crc32(payload, _head_crc(length, synced, offset=offset, salt=salt))
+    expected = zlib.crc32(payload, _frame_header_crc(length, synced, offset=offset, salt=salt))
     return bool(crc == expected)
 
 

@@ -48,7 +48,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import Code, Status
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
@@ -371,7 +371,7 @@ class Patient:
 async def test_a_pod_waits_for_its_permit(world):
     await world.create_node("only")
     profile = Profile(plugins={**DEFAULT_PLUGINS, "Patient": 0})
-    world.start(profiles=(profile,), registry={**IN_TREE, "Patient": lambda _, __: Patient()})
+    world.start(profiles=(profile,), registry={**IN_TREE_PLUGINS, "Patient": lambda _, __: Patient()})
     await world.client.create(pod("web"))
 
     async def waiting():
@@ -481,7 +481,7 @@ class Fragile:
 async def test_a_plugin_that_raises_while_binding_fails_one_pod(world, point):
     await world.create_node("only")
     plugins = {"Fragile": 0, **DEFAULT_PLUGINS}
-    registry = {**IN_TREE, "Fragile": lambda _, __: Fragile(point)}
+    registry = {**IN_TREE_PLUGINS, "Fragile": lambda _, __: Fragile(point)}
     ref = world.start(profiles=(Profile(plugins=plugins),), registry=registry)
     for name in ("a", "b", "c"):
         await world.client.create(pod(name))

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube.api.apiextensions.rows import iter_served_custom_resources
+from kube.api.apiextensions.served_resources import iter_served_custom_resources
 from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi.documents import OpenAPIDocumentBuilder
 from kube.api.releases.features import LATEST

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.apiextensions.conditions import compute_crd_status
-from kube.api.apiextensions.rows import iter_served_custom_resources
+from kube.api.apiextensions.served_resources import iter_served_custom_resources
 from kube.api.resources import ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError

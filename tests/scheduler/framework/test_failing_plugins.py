@@ -12,7 +12,7 @@ from kube.scheduler.framework.events import ASSIGNED_POD_DELETE, ClusterEventWit
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 from tests.scheduler.comparer import differences
@@ -65,7 +65,7 @@ POINTS = {
 
 def scheduler(plugin, nodes=2):
     profile = Profile(plugins={**DEFAULT_PLUGINS, plugin.name: 1})
-    registry = {**IN_TREE, plugin.name: lambda _, __: plugin}
+    registry = {**IN_TREE_PLUGINS, plugin.name: lambda _, __: plugin}
     made = Scheduler(random.Random(1), profiles=(profile,), registry=registry)
     made.objects = [node(f"n{i}", {"cpu": "4"}) for i in range(nodes)]
     for each in made.objects:

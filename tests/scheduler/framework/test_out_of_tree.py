@@ -8,7 +8,7 @@ from scheduler_objects import node, pod, preemption, reasons
 
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
-from kube.scheduler.plugins.registry import IN_TREE
+from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 
 
@@ -53,7 +53,7 @@ class Rescue:
 def scheduler(plugin, weight=1, nodes=6):
     profile = Profile(plugins={**DEFAULT_PLUGINS, plugin.name: weight})
     made = Scheduler(
-        random.Random(1), profiles=(profile,), registry={**IN_TREE, plugin.name: lambda _, __: plugin}
+        random.Random(1), profiles=(profile,), registry={**IN_TREE_PLUGINS, plugin.name: lambda _, __: plugin}
     )
     for i in range(nodes):
         made.node_changed(None, node(f"n{i}"), 0.0)
@@ -204,5 +204,5 @@ def test_a_class_that_is_no_plugin_is_refused(fields, message):
         Scheduler(
             random.Random(1),
             profiles=(Profile(plugins={**DEFAULT_PLUGINS, "Own": 1}),),
-            registry={**IN_TREE, "Own": lambda _, __: own()},
+            registry={**IN_TREE_PLUGINS, "Own": lambda _, __: own()},
         )

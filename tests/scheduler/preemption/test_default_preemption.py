@@ -22,7 +22,7 @@ from kube.api.types.policy_v1 import (
 )
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.scheduler.preemption.candidates import BY_SCHEDULER
+from kube.scheduler.preemption.candidates import REASON_PREEMPTION_BY_SCHEDULER
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 GATES = (PodSchedulingGate(name="wait"),)
@@ -99,7 +99,7 @@ def test_nothing_goes_in_vain():
 
 
 def test_a_pod_waits_for_its_room_unless_the_node_no_longer_fits():
-    condition = PodCondition(type=DISRUPTION_TARGET, status="True", reason=BY_SCHEDULER)
+    condition = PodCondition(type=DISRUPTION_TARGET, status="True", reason=REASON_PREEMPTION_BY_SCHEDULER)
     victim = on("a", "x", 4)
     leaving = replace(
         victim,

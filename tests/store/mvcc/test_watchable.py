@@ -52,7 +52,7 @@ class World:
                 self.kv.put(key, value, 0)
                 kind, kv = EventType.PUT, self.kv.live[key]
             self.events.append(Event(kind, kv, old))
-        self.store.queue_journal_as_watch_events({key: (key, value) for key, value in writes})
+        self.store.queue_events_for_new_changes({key: (key, value) for key, value in writes})
         if flush:
             self.store.deliver_collected_events()
 

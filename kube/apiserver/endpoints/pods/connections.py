@@ -18,7 +18,7 @@ from kube.apiserver.endpoints.options import parse_parameters
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet, KubeletStreamingAPI, reject_non_get_request
 from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute, not_found_error
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, text_response
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, text_response
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.registry.pods.streams import PodStream
 from kube.base.on_demand import LazyModule
@@ -48,7 +48,7 @@ class ConnectionHandler:
         self._ports = ports
         self._find_kubelet = find_kubelet
         self._remote = remote
-        self._handlers: dict[str, Callable[[HttpRequest, Request, UserInfo], Awaitable[Answer]]] = {
+        self._handlers: dict[str, Callable[[HttpRequest, Request, UserInfo], Awaitable[HandlerResponse]]] = {
             "attach": self._serve_attach,
             "exec": self._serve_exec,
             "log": self._serve_log,
@@ -62,7 +62,7 @@ class ConnectionHandler:
         route: ResourceRoute,
         user: UserInfo,
         features: EnabledFeatureGates,
-    ) -> Answer:
+    ) -> HandlerResponse:
         """Serves a log, exec, attach, portforward or proxy request. Raises ApiError."""
         # A WebSocket opens with GET, but a command can change anything.
         needs_create = "AuthorizePodWebsocketUpgradeCreatePermission" in features
@@ -82,7 +82,7 @@ class ConnectionHandler:
             return refusal
         return await handler(request, call, user)
 
-    async def _serve_log(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_log(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodLogOptions, request.query)
         found: PodStream | None = await self._backend.connect(
             replace(call, verb="get", body=options), user, observation=request.observation
@@ -96,7 +96,7 @@ class ConnectionHandler:
             request, kubelet.container_logs(found.namespace, found.name, found.container, options)
         )
 
-    async def _serve_exec(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_exec(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodExecOptions, request.query)
 
         def start_exec(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
@@ -104,7 +104,7 @@ class ConnectionHandler:
 
         return await self._serve_remote_command(request, replace(call, body=options), user, start_exec)
 
-    async def _serve_attach(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_attach(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodAttachOptions, request.query)
 
         def start_attach(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
@@ -118,7 +118,7 @@ class ConnectionHandler:
         call: Request,
         user: UserInfo,
         open_: Callable[[KubeletStreamingAPI, PodStream], Run],
-    ) -> Answer:
+    ) -> HandlerResponse:
         """Serves exec or attach."""
         found: PodStream = await self._backend.connect(call, user, observation=request.observation)
         kubelet = self._find_kubelet(found.node)
@@ -126,7 +126,9 @@ class ConnectionHandler:
             return await self._remote().forward_stream(request, call.subresource, found)
         return streams.serve_remote_command(request, call.body, lambda: open_(kubelet, found))
 
-    async def _serve_port_forward(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_port_forward(
+        self, request: HttpRequest, call: Request, user: UserInfo
+    ) -> HandlerResponse:
         options = parse_parameters(PodPortForwardOptions, request.query)
         found: PodStream = await self._backend.connect(
             replace(call, body=options), user, observation=request.observation
@@ -142,7 +144,7 @@ class ConnectionHandler:
 
     async def _serve_proxy(
         self, request: HttpRequest, info: RequestInfo, call: Request, user: UserInfo
-    ) -> Answer:
+    ) -> HandlerResponse:
         path = "".join(f"/{part}" for part in info.rest)
         if info.path.endswith("/") and not path.endswith("/"):
             path += "/"

@@ -16,7 +16,7 @@ from urllib.parse import quote, urlsplit
 from kube.apimachinery.errors import service_unavailable
 from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.http.forward import Streams, proxy_request_to_backend
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.tls import TlsConfig, create_context
@@ -39,7 +39,7 @@ class HttpRequestProxy:
     def __init__(self, ports: KubeletPodPortResolver) -> None:
         self._ports = ports
 
-    async def forward_request(self, request: HttpRequest, target: ProxyTarget, path: str) -> Answer:
+    async def forward_request(self, request: HttpRequest, target: ProxyTarget, path: str) -> HandlerResponse:
         """Proxies a request. ``path`` is the part of the URL after ``/proxy``. Raises ApiError 503 if the
         target is unreachable.
         """

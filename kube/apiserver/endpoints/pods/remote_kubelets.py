@@ -25,7 +25,7 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.netip import join_host_port
 from kube.apiserver.endpoints.pods.remote_ports import RemotePodPortTunnels
 from kube.apiserver.http.forward import Streams, proxy_request_to_backend
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
+from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.streams import PodStream
 from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
@@ -94,7 +94,9 @@ class RemoteKubelets:
             else generic_server_response(response.status, "get", server_message=said)
         )
 
-    async def forward_stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:
+    async def forward_stream(
+        self, request: HttpRequest, subresource: str, found: PodStream
+    ) -> HandlerResponse:
         """Forward an exec, attach or port-forward. Raises ApiError."""
         path = f"{_kubelet_endpoint_path(_KUBELET_PATH_BY_SUBRESOURCE[subresource], found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
         return await self._forward(
@@ -107,7 +109,7 @@ class RemoteKubelets:
         async with open_spdy_channels(url, REMOTE_COMMAND_PROTOCOL, dial=self._dial) as channels:
             return await run_remote_command(channels, terminal)
 
-    async def proxy_request(self, request: HttpRequest, node: str, path: str) -> Answer:
+    async def proxy_request(self, request: HttpRequest, node: str, path: str) -> HandlerResponse:
         """Proxies a request to one of the kubelet's HTTP endpoints. Raises ApiError."""
         _, mark, query = request.target.partition("?")
         return await self._forward(
@@ -124,7 +126,7 @@ class RemoteKubelets:
         path: str,
         failed: Callable[[str, str], ApiError],
         insecure: bool = False,
-    ) -> Answer:
+    ) -> HandlerResponse:
         """Forwards a request to a node's kubelet. If it is unreachable, ``failed(url, reason)`` builds the
         error to raise.
         """

@@ -13,7 +13,7 @@ from kube.apimachinery.gofmt import format_value
 from kube.apiserver.endpoints.pods import portforward, remotecommand
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import (
-    Answer,
+    HandlerResponse,
     HttpRequest,
     HttpResponse,
     HttpUpgrade,
@@ -30,7 +30,7 @@ _LOG_PROTOCOLS: Final = ("binary.k8s.io", "base64.binary.k8s.io")
 _SPDY_HEADER: Final = "X-Stream-Protocol-Version"
 
 
-def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> Answer:
+def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> HandlerResponse:
     if request.upgrade != "websocket":
         return HttpResponse(200, pieces, "text/plain")
     protocol = negotiate_subprotocol(request, _LOG_PROTOCOLS, ())
@@ -41,7 +41,7 @@ def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> Answ
 
 def serve_remote_command(
     request: HttpRequest, options: "remotecommand.Command", open_: Callable[[], Run]
-) -> Answer:
+) -> HandlerResponse:
     """Serves exec or attach. ``open_`` raises LookupError if the container is not running."""
     if not (options.stdin or options.stdout or options.stderr):
         return text_response(400, "you must specify at least 1 of stdin, stdout, stderr")
@@ -57,7 +57,9 @@ def serve_remote_command(
     )
 
 
-def serve_port_forward(request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str) -> Answer:
+def serve_port_forward(
+    request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str
+) -> HandlerResponse:
     """Serves port-forward. ``ports`` come from the query and are only needed for WebSockets without SPDY."""
     protocol = negotiate_subprotocol(request, portforward.WEBSOCKET_PROTOCOLS, portforward.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):

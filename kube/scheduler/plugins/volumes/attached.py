@@ -17,7 +17,7 @@ from kube.client.keys import meta_namespace_key, object_key
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.framework.handle import FrameworkHandle
 
-_NOT_COUNTED: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
+_UNCOUNTED_IN_TREE_PLUGINS: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
 """The migrated in-tree plugins whose volumes upstream doesn't count."""
 
 Volumes = Mapping[str, str]
@@ -144,7 +144,7 @@ class AttachedVolumeTracker:
         volume = self._volumes.get("", claim.spec.volume_name) if claim.spec.volume_name else None
         if volume is None:
             found = self._classes.get("", get_pvc_storage_class_name(claim))
-            if found is None or found.provisioner in _NOT_COUNTED:
+            if found is None or found.provisioner in _UNCOUNTED_IN_TREE_PLUGINS:
                 return "", ""
             return DRIVERS.get(found.provisioner, found.provisioner), f"claim {meta_namespace_key(claim)}"
         return _pv_driver_and_handle(
@@ -162,6 +162,10 @@ def _pv_driver_and_handle(volume: PersistentVolume | None, source: Any) -> tuple
     limits. ``source`` is checked for an in-tree volume type that has been migrated to CSI.
     """
     plugin = migrated_plugin(source)
-    if volume is None or volume.spec.csi is None or (plugin is not None and plugin.name in _NOT_COUNTED):
+    if (
+        volume is None
+        or volume.spec.csi is None
+        or (plugin is not None and plugin.name in _UNCOUNTED_IN_TREE_PLUGINS)
+    ):
         return "", ""
     return volume.spec.csi.driver, volume.spec.csi.volume_handle

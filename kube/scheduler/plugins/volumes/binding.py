@@ -31,7 +31,7 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 from kube.scheduler.plugins.volumes.plan import WAIT, VolumeBindingPlan, check_pvc_bindings
 from kube.scheduler.plugins.volumes.storage_capacity import has_capacity_grown
 
-_CHANGED: Final = ActionType.ADD | ActionType.UPDATE_OTHER
+_ADD_OR_UPDATE: Final = ActionType.ADD | ActionType.UPDATE_OTHER
 
 
 class VolumeBinding(VectorPlugin):
@@ -208,14 +208,18 @@ class VolumeBinding(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.STORAGE_CLASS, _CHANGED), _allowed_topologies_changed),
-            pvc_event_with_hint(_CHANGED),
-            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, _CHANGED)),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.STORAGE_CLASS, _ADD_OR_UPDATE), _allowed_topologies_changed
+            ),
+            pvc_event_with_hint(_ADD_OR_UPDATE),
+            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, _ADD_OR_UPDATE)),
             ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
             ClusterEventWithHint(
                 ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER), _stopped_reporting_capacity
             ),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _CHANGED), has_capacity_grown),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _ADD_OR_UPDATE), has_capacity_grown
+            ),
         )
 
 

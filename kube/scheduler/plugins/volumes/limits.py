@@ -24,8 +24,8 @@ from kube.scheduler.plugins.volumes.attached import AttachedVolumeTracker, Volum
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
 _NO_LIMIT: Final = 1 << 31
-_FULL: Final = 1
-_MISSING: Final = 2
+_VOLUME_LIMIT_EXCEEDED_CODE: Final = 1
+_FIRST_MISSING_DRIVER_CODE: Final = 2
 """The first rejection code for a missing CSI driver. The pod's second required driver gets the next code, and so on."""
 
 
@@ -73,17 +73,17 @@ class NodeVolumeLimits(VectorPlugin):
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         wanted: Volumes = state.read(self.name)
-        codes = np.where(self._nodes_over_limit(wanted, view), _FULL, 0)
-        for code, driver in enumerate(self._required_drivers(wanted), _MISSING):
+        codes = np.where(self._nodes_over_limit(wanted, view), _VOLUME_LIMIT_EXCEEDED_CODE, 0)
+        for code, driver in enumerate(self._required_drivers(wanted), _FIRST_MISSING_DRIVER_CODE):
             codes[self._nodes_without_driver(driver, view.columns)] = code
         return codes[view.rows]
 
     codes_of = filter_all
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
-        if code == _FULL:
+        if code == _VOLUME_LIMIT_EXCEEDED_CODE:
             return self.rejection
-        driver = self._required_drivers(state.read(self.name))[code - _MISSING]
+        driver = self._required_drivers(state.read(self.name))[code - _FIRST_MISSING_DRIVER_CODE]
         return unschedulable(f"{driver} CSI driver is not installed on the node")
 
     def _required_drivers(self, wanted: Volumes) -> list[str]:

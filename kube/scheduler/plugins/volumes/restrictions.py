@@ -21,7 +21,7 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
-ONE_POD: Final = "ReadWriteOncePod"
+READ_WRITE_ONCE_POD: Final = "ReadWriteOncePod"
 
 _STATUSES: Final = {
     1: unschedulable("node(s) had no available disk"),
@@ -64,7 +64,7 @@ class VolumeRestrictions(VectorPlugin):
             claim = self._claims.get(pod.metadata.namespace, name)
             if claim is None:
                 return f'persistentvolumeclaim "{name}" not found'
-            if ONE_POD in claim.spec.access_modes:
+            if READ_WRITE_ONCE_POD in claim.spec.access_modes:
                 own.append(name)
         return frozenset(own)
 

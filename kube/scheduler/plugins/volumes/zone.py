@@ -22,7 +22,7 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
-LABELS: Final = {
+VOLUME_TOPOLOGY_LABELS: Final = {
     "failure-domain.beta.kubernetes.io/zone": ZONE_LABEL,
     "failure-domain.beta.kubernetes.io/region": REGION_LABEL,
     ZONE_LABEL: ZONE_LABEL,
@@ -89,7 +89,7 @@ class VolumeZone(VectorPlugin):
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools:  # noqa: ARG002  # required by the interface
         columns = view.columns
         has_zone = np.zeros(columns.size, np.bool_)
-        for label in LABELS:
+        for label in VOLUME_TOPOLOGY_LABELS:
             has_zone |= columns.labels.column(label).codes[: columns.size] != 0
         fits = np.ones(columns.size, np.bool_)
         for label, values in state.read(self.name):
@@ -113,7 +113,7 @@ def iter_volume_topology_labels(volume: PersistentVolume) -> Iterator[Zones]:
     """Yields the volume's topology labels. Multiple values are separated by ``__``, and a label with an empty
     value is ignored.
     """
-    for label in LABELS:
+    for label in VOLUME_TOPOLOGY_LABELS:
         text = volume.metadata.labels.get(label)
         values = frozenset(() if text is None else map(str.strip, text.split("__")))
         if values and "" not in values:
@@ -128,7 +128,7 @@ def _match_zone_label(label: str, values: frozenset[str], columns: NodeColumns) 
         codes = column.codes[: columns.size]
         return codes != 0, np.array([value in values for value in column.values])[codes]
 
-    (has_label, fits), (_, fits_instead) = match_label(label), match_label(LABELS[label])
+    (has_label, fits), (_, fits_instead) = match_label(label), match_label(VOLUME_TOPOLOGY_LABELS[label])
     return np.where(has_label, fits, fits_instead)
 
 

@@ -21,7 +21,7 @@ class TracePodBatch(Struct, frozen=True, kw_only=True, gc=False):
     priority: int | None = None
 
 
-ONCE: Final = TracePodBatch(at=0.0)
+SINGLE_ARRIVAL_AT_START: Final = TracePodBatch(at=0.0)
 """The default for a workload without an ``arrivals`` field: one copy, created at time 0."""
 
 
@@ -32,7 +32,7 @@ def generate_arrivals(
     has one.
     """
     if given is None:
-        yield ONCE
+        yield SINGLE_ARRIVAL_AT_START
         return
     end = min(end, inf if given.until is None else given.until)
     if given.poisson is not None:

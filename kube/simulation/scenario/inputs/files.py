@@ -38,8 +38,8 @@ from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
 from kube.simulation.scenario.names import find_object_by_reference, format_reference, object_reference
 
-_CPUS: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
-_FILE: Final = re.compile(r"/|\.[A-Za-z]\w*$")
+_CPU_QUANTITY_PATTERN: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
+_FILE_PATH_PATTERN: Final = re.compile(r"/|\.[A-Za-z]\w*$")
 
 
 class LoadedScenario(Struct, frozen=True, kw_only=True):
@@ -340,13 +340,13 @@ def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
                 ("load", index), "KWOK's ResourceUsage objects would replace it: leave out one of the two"
             )
         resources: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
-        if _FILE.search(str(each.cpu)):
+        if _FILE_PATH_PATTERN.search(str(each.cpu)):
             found = _load_trace_csv(
                 loaded, str(each.cpu), ("load", index, "cpu"), trace.parse_cpu_usage_series, 0
             )
             resources = [(task.at, task.requests["cpu"]) for task in found.tasks]
             warnings += found.warnings
-        elif not _CPUS.fullmatch(str(each.cpu)):
+        elif not _CPU_QUANTITY_PATTERN.fullmatch(str(each.cpu)):
             why = f"{each.cpu} is neither an amount such as 2, 0.5 or 900m, nor a file such as traffic.csv"
             raise loaded.build_field_error(("load", index, "cpu"), why)
         loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in resources]

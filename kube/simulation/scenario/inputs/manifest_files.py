@@ -19,7 +19,7 @@ FieldErrorFactory = Callable[[config_files.Path, str], ConfigFileError]
 ObjectPairs = tuple[tuple[Mapping[str, Any], Any], ...]
 """A tuple of (raw dict, typed object) pairs."""
 
-_NAMED_FIELD: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
+_ERROR_FIELD_PATH_PATTERN: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
 """Extracts the field path from an unknown-field error or from a msgspec validation error."""
 
 
@@ -106,7 +106,7 @@ def _decode_item(
 def _field_path_from_error(error: BaseException | None) -> config_files.Path:
     """Returns the field path named in the error or in one of its chained exceptions, or an empty path."""
     while error is not None:
-        if found := _NAMED_FIELD.search(str(error)):
+        if found := _ERROR_FIELD_PATH_PATTERN.search(str(error)):
             return config_files.parse_path(found[1] or found[2])
         error = error.__context__
     return ()

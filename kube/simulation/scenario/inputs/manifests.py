@@ -21,7 +21,7 @@ DEFAULT_TASK_POD: Final = Pod(
     spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never")
 )
 """The pod that is created for each row of a trace if the workload has no manifest."""
-_TEMPLATES: Final = {"template": "template", "job_template": "jobTemplate"}
+_TEMPLATE_FIELD_JSON_NAMES: Final = {"template": "template", "job_template": "jobTemplate"}
 """Maps the Python names of template fields in a spec to their JSON names."""
 
 
@@ -89,7 +89,9 @@ def find_invalid_annotation(obj: Any, steps: config_files.Path = ()) -> tuple[co
     inner = _template_field_name(obj)
     if inner is None:
         return None
-    return find_invalid_annotation(getattr(obj.spec, inner), (*steps, "spec", _TEMPLATES[inner]))
+    return find_invalid_annotation(
+        getattr(obj.spec, inner), (*steps, "spec", _TEMPLATE_FIELD_JSON_NAMES[inner])
+    )
 
 
 def _manifest_base_name(obj: Any) -> str:
@@ -118,7 +120,7 @@ def _transform_pod_template(obj: Any, change: Callable[[Any], Any]) -> Any:
 def _template_field_name(obj: Any) -> str | None:
     """Returns the name of the spec field that holds the pod or job template, or None."""
     spec: Any = getattr(obj, "spec", None)
-    for name in _TEMPLATES:
+    for name in _TEMPLATE_FIELD_JSON_NAMES:
         if isinstance(getattr(getattr(spec, name, None), "metadata", None), ObjectMeta):
             return name
     return None

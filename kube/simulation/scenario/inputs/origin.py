@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.actors.snapshots.snapshot import Snapshot
-from kube.api.apiextensions.rows import iter_served_custom_resources
+from kube.api.apiextensions.served_resources import iter_served_custom_resources
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
@@ -20,7 +20,7 @@ from kube.store.kv import KeyValue
 
 T = TypeVar("T")
 
-_AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
+_AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
 """The prefix of the message that says a cluster dump's autoscalers were disabled. Scenarios enable them
 again, so they drop this message.
 """
@@ -37,7 +37,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         table, keys = build_builtin_resource_table(), snapshot.contents.keys
         stored = dict(_decode_stored_objects(keys, table.list_storage_version_resources()))
         stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
-        notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_OFF)]
+        notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_DISABLED_PREFIX)]
         return cls(snapshot=snapshot, stored=stored, notes=tuple(notes))
 
     def objects_of_kind(self, kind: type[T]) -> list[T]:

@@ -19,15 +19,15 @@ _TITLE_ROWS: Final = 20
 """How many rows at the top of the file are searched for the header."""
 _SEPARATOR_HINT: Final = re.compile(r"sep=(.)\n", re.IGNORECASE)
 """Matches Excel's optional first line, which declares the separator."""
-_UNIT: Final = re.compile(r"(.+?)[ ]?[(\[]?\b([a-z]+)[)\]]?")
+_HEADER_WITH_UNIT_PATTERN: Final = re.compile(r"(.+?)[ ]?[(\[]?\b([a-z]+)[)\]]?")
 _AMBIGUOUS_NUMBER: Final = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
 """Matches numbers such as 1,234, where the comma or dot could separate either decimals or thousands."""
-_SPACED: Final = re.compile(r"[0-9]{1,3}(?:\s[0-9]{3})+(?:\.[0-9]+)?")
-_TOTAL: Final = re.compile(
+_SPACE_GROUPED_NUMBER_PATTERN: Final = re.compile(r"[0-9]{1,3}(?:\s[0-9]{3})+(?:\.[0-9]+)?")
+_SUMMARY_ROW_LABEL_PATTERN: Final = re.compile(
     r"(?:(?:grand |sub)?totals?|sum|average|summe|gesamt\w*|ergebnis):?", re.IGNORECASE
 )
 """Matches the label of a trailing summary row, such as "Total"."""
-_EXPONENT: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]{1,2}")
+_SCIENTIFIC_NOTATION_PATTERN: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]{1,2}")
 
 
 class CsvColumnSpec(Struct, frozen=True):
@@ -89,7 +89,9 @@ class CsvTable:
         lines = [
             each for each in islice(self._iter_rows(), self._header + 1, None) if "".join(each[1]).strip()
         ]
-        while len(lines) > 1 and _TOTAL.fullmatch(label := next(filter(None, map(str.strip, lines[-1][1])))):
+        while len(lines) > 1 and _SUMMARY_ROW_LABEL_PATTERN.fullmatch(
+            label := next(filter(None, map(str.strip, lines[-1][1])))
+        ):
             self.warn(lines.pop()[0], "", f"the row {label} sums up the others, so it is left out")
         for line, cells in lines:
             row = {
@@ -118,9 +120,9 @@ class CsvTable:
                 "of thousands, and with fewer or more than three decimals"
             )
         text = text.replace(",", ".")
-        if _SPACED.fullmatch(text):
+        if _SPACE_GROUPED_NUMBER_PATTERN.fullmatch(text):
             return re.sub(r"\s", "", text)
-        return format(Decimal(text), "f") if _EXPONENT.fullmatch(text) else text
+        return format(Decimal(text), "f") if _SCIENTIFIC_NOTATION_PATTERN.fullmatch(text) else text
 
 
 def _match_column(cell: str, columns: Mapping[str, CsvColumnSpec]) -> tuple[str, str]:
@@ -133,7 +135,7 @@ def _match_column(cell: str, columns: Mapping[str, CsvColumnSpec]) -> tuple[str,
     for name, column in columns.items():
         if written in column.names:
             return name, ""
-        unit = _UNIT.fullmatch(written)
+        unit = _HEADER_WITH_UNIT_PATTERN.fullmatch(written)
         if unit and unit[1] in column.names and unit[2] in column.units:
             return name, column.units[unit[2]]
     return "", ""

@@ -44,15 +44,17 @@ _RESOURCES: Final = {"cpu": "cpu", "memory": "memory", "gpu": "nvidia.com/gpu"}
 """Maps column names to the resources that they request. Any other resource needs a column with its fully
 qualified name.
 """
-_CLOCK: Final = re.compile(r"([0-9]+):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
+_CLOCK_TIME_PATTERN: Final = re.compile(r"([0-9]+):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
 _DATE: Final = re.compile(r"([0-9]{4})([-/.])([0-9]{2})\2([0-9]{2}(?:[T ][0-9]{2}:[0-9]{2}.*)?)")
-_SHORT_HOUR: Final = re.compile(r" (?=[0-9]:)")
-_DAY_FIRST: Final = re.compile(r"([0-9]{1,2})\.([0-9]{1,2})\.([0-9]{4}|[0-9]{2})(?:\.? ([0-9]{1,2}:.*))?")
+_SINGLE_DIGIT_HOUR_PATTERN: Final = re.compile(r" (?=[0-9]:)")
+_DAY_FIRST_DATE_PATTERN: Final = re.compile(
+    r"([0-9]{1,2})\.([0-9]{1,2})\.([0-9]{4}|[0-9]{2})(?:\.? ([0-9]{1,2}:.*))?"
+)
 """Matches dotted dates such as 31.01.2026, which are day-first in all locales."""
-_SERIAL: Final = re.compile(r"([0-9]{5})(?:[.,]([0-9]+))?")
+_SPREADSHEET_DATE_PATTERN: Final = re.compile(r"([0-9]{5})(?:[.,]([0-9]+))?")
 _SERIAL_DAYS: Final = range(37145, 54789)
 """Spreadsheet serial dates (days since 1900) from September 2001 to 2049."""
-_SERIAL_1970: Final = 25569
+_UNIX_EPOCH_SPREADSHEET_DAY: Final = 25569
 _DAY: Final = 86400
 _MIN_UNIX_TIMESTAMP: Final = 1e9
 """Times at or above this value are treated as Unix timestamps."""
@@ -111,7 +113,7 @@ def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):
-        serial = None if cell.unit else _SERIAL.fullmatch(cell.text)
+        serial = None if cell.unit else _SPREADSHEET_DATE_PATTERN.fullmatch(cell.text)
         if serial is None or int(serial[1]) not in _SERIAL_DAYS:
             return ""
         fractions.append(serial[2] or "0")
@@ -141,12 +143,12 @@ class _TraceCsvRowParser:
 
     def parse_task(self) -> TracePodBatch:
         """Parses the row. Raises ConfigFileError if a value is missing or invalid."""
-        at = self._parse_cell("time", _parse_time, _TIME)
+        at = self._parse_cell("time", _parse_time, _TIME_FORMAT_HELP)
         if at is None:
             raise self.column_error("time", "the value is missing")
         duration, end = (
-            self._parse_cell("duration", _parse_duration, _DURATION),
-            self._parse_cell("end", _parse_time, _TIME),
+            self._parse_cell("duration", _parse_duration, _DURATION_FORMAT_HELP),
+            self._parse_cell("end", _parse_time, _TIME_FORMAT_HELP),
         )
         if duration is None and end is not None:
             if end < at:
@@ -157,7 +159,7 @@ class _TraceCsvRowParser:
             duration=duration,
             requests={
                 _RESOURCES.get(name, name): self._parse_cell(
-                    name, _parse_memory if name == "memory" else _parse_request, _AMOUNT
+                    name, _parse_memory if name == "memory" else _parse_request, _QUANTITY_FORMAT_HELP
                 )
                 for name in self._cells
                 if name in _RESOURCES or "/" in name
@@ -193,13 +195,13 @@ class _AmbiguousValueError(ValueError):
     """A value can be read in two ways. The message says how to write it unambiguously."""
 
 
-_TIME: Final = "a time such as 90, 1m30s, 0:01:30 or 2026-01-31 08:00"
-_DURATION: Final = "a duration such as 90, 1m30s, 0:01:30 or forever"
-_AMOUNT: Final = "an amount such as 2, 0.5, 500m or 4Gi"
+_TIME_FORMAT_HELP: Final = "a time such as 90, 1m30s, 0:01:30 or 2026-01-31 08:00"
+_DURATION_FORMAT_HELP: Final = "a duration such as 90, 1m30s, 0:01:30 or forever"
+_QUANTITY_FORMAT_HELP: Final = "an amount such as 2, 0.5, 500m or 4Gi"
 
 
 def _parse_duration(text: str, unit: str) -> float:
-    if clock := _CLOCK.fullmatch(text):
+    if clock := _CLOCK_TIME_PATTERN.fullmatch(text):
         return int(clock[1]) * 3600 + int(clock[2]) * 60 + float(clock[3])
     if re.fullmatch(r"[0-9]+:[0-9]{2}", text):
         raise _AmbiguousValueError(f"{text} can be minutes or hours: write 0:{text} or {text}:00")
@@ -212,10 +214,10 @@ def _parse_duration(text: str, unit: str) -> float:
 
 
 def _parse_time(text: str, unit: str) -> float:
-    if written := _DAY_FIRST.fullmatch(text):
+    if written := _DAY_FIRST_DATE_PATTERN.fullmatch(text):
         day, month, year, clock = written.groups("0:00")
         text = f"{year if len(year) == 4 else f'20{year}'}-{month:0>2}-{day:0>2} {clock}"
-    if written := _DATE.fullmatch(_SHORT_HOUR.sub(" 0", text)):
+    if written := _DATE.fullmatch(_SINGLE_DIGIT_HOUR_PATTERN.sub(" 0", text)):
         date = datetime.fromisoformat("-".join(written.group(1, 3, 4)))
         return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
     if re.match(r"[0-9]+[/.][0-9]+[/.][0-9]{2}", text):
@@ -226,7 +228,7 @@ def _parse_time(text: str, unit: str) -> float:
     if seconds == inf:
         raise ValueError(text)
     if unit == "d" and seconds >= _SERIAL_DAYS.start * _DAY:
-        return round(seconds - _SERIAL_1970 * _DAY)
+        return round(seconds - _UNIX_EPOCH_SPREADSHEET_DAY * _DAY)
     while seconds >= _MAX_TIMESTAMP_SECONDS:
         seconds /= 1000
     return seconds

@@ -7,7 +7,7 @@ from typing import Any, Final, Self
 
 from kube.cri.simulated import annotation_values
 
-_RATE: Final = re.compile(r"(.+?)(?:/| per )(?:an? )?(.+)")
+_RATE_PATTERN: Final = re.compile(r"(.+?)(?:/| per )(?:an? )?(.+)")
 _READY: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
 
 
@@ -36,7 +36,7 @@ class RatePerSecond(float):
 
     @classmethod
     def read(cls, given: object) -> Self:
-        written = _RATE.fullmatch(str(given).strip())
+        written = _RATE_PATTERN.fullmatch(str(given).strip())
         if written is None:
             raise ValueError(given)
         rate = float(written[1]) / to_seconds(f"1 {written[2]}")
@@ -67,14 +67,14 @@ class ReadyThreshold(str):
         return lowest == 1 or fewest >= int(self)
 
 
-_FORMS: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
+_PARSER_AND_HELP_BY_TYPE: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
     each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, ReadyThreshold)
 }
 
 
 def decode_custom_value(form: type, given: object) -> Any:
     """The ``dec_hook`` for msgspec. Raises a ValueError that describes the allowed format."""
-    read, allowed = _FORMS[form]
+    read, allowed = _PARSER_AND_HELP_BY_TYPE[form]
     try:
         return read(given)
     except ValueError:

@@ -7,9 +7,9 @@ from typing import Final
 
 PERIODS: Final = 180
 """The number of periods that a run is divided into."""
-_STEP: Final = log(1.05)
+_LOG_BUCKET_WIDTH: Final = log(1.05)
 """The histogram's logarithmic bucket width: each bucket is 5% wider than the previous one."""
-_SHORTEST: Final = 0.001
+_FIRST_BUCKET_SECONDS: Final = 0.001
 
 
 class PeriodGauge:
@@ -98,7 +98,11 @@ class DurationHistogram:
         self.longest = 0.0
 
     def add(self, seconds: float) -> None:
-        step = ceil(log(seconds / _SHORTEST) / _STEP) if seconds > _SHORTEST else 0
+        step = (
+            ceil(log(seconds / _FIRST_BUCKET_SECONDS) / _LOG_BUCKET_WIDTH)
+            if seconds > _FIRST_BUCKET_SECONDS
+            else 0
+        )
         self.steps[step] += 1
         self.count += 1
         self.longest = max(self.longest, seconds)
@@ -115,5 +119,5 @@ class DurationHistogram:
         for step in sorted(self.steps):
             left -= self.steps[step]
             if left <= 0:
-                return min(self.longest, _SHORTEST * 1.05**step) if step else 0.0
+                return min(self.longest, _FIRST_BUCKET_SECONDS * 1.05**step) if step else 0.0
         return self.longest

@@ -17,19 +17,19 @@ from kube.simulation.scenario.result import NodeRow, Outage
 
 WIDTH: Final = 560
 HEIGHT: Final = 210
-LEFT: Final = 46
-RIGHT: Final = 16
-TOP: Final = 18
-BOTTOM: Final = 22
-LEVELS: Final = 8
+MARGIN_LEFT: Final = 46
+MARGIN_RIGHT: Final = 16
+MARGIN_TOP: Final = 18
+MARGIN_BOTTOM: Final = 22
+UTILIZATION_COLOR_LEVELS: Final = 8
 """The number of color steps between an empty node and a full node."""
-_AREAS: Final = 6
+_PALETTE_SIZE: Final = 6
 """The number of line colors in the style sheet (CSS classes ``l0`` to ``l5``)."""
 
 Series = Mapping[str, Sequence[float]]
 """Maps each series name to its value in each period."""
 
-_TIMES: Final = tuple(
+_TIME_AXIS_STEP_SECONDS: Final = tuple(
     [
         unit * step
         for unit, steps in (
@@ -54,15 +54,17 @@ class ChartScale(Struct, frozen=True, kw_only=True):
     outages: tuple[Outage, ...] = ()
 
     def x_coordinate(self, seconds: float, width: int = WIDTH) -> float:
-        return LEFT + (width - LEFT - RIGHT) * seconds / self.seconds
+        return MARGIN_LEFT + (width - MARGIN_LEFT - MARGIN_RIGHT) * seconds / self.seconds
 
     def y_coordinate(self, value: float) -> float:
-        return HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * min(1.0, value / self.top)
+        return HEIGHT - MARGIN_BOTTOM - (HEIGHT - MARGIN_TOP - MARGIN_BOTTOM) * min(1.0, value / self.top)
 
 
 def time_ticks(end: float, most: int) -> list[float]:
     """Returns evenly spaced round times from 0 to ``end``, with at most ``most`` intervals."""
-    step = next((step for step in _TIMES if end / step <= most), 86400.0 * ceil(end / most / 86400))
+    step = next(
+        (step for step in _TIME_AXIS_STEP_SECONDS if end / step <= most), 86400.0 * ceil(end / most / 86400)
+    )
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
 
@@ -82,10 +84,14 @@ def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") ->
         upper = [low + value for low, value in zip(base, values, strict=True)]
         if any(values):
             edge = f"M{_build_step_function_svg_path(upper, scale)}L{_build_step_function_svg_path(base, scale, backwards=True)}Z"
-            shapes.append(f'<path class="area {palette}{index % _AREAS}" d="{edge}"/>')
+            shapes.append(f'<path class="area {palette}{index % _PALETTE_SIZE}" d="{edge}"/>')
         base = upper
     return _draw_legend(
-        [(f"{palette}{index % _AREAS}", name) for index, name in enumerate(series) if any(series[name])]
+        [
+            (f"{palette}{index % _PALETTE_SIZE}", name)
+            for index, name in enumerate(series)
+            if any(series[name])
+        ]
     ) + _draw_chart("".join(shapes), series, scale)
 
 
@@ -103,11 +109,11 @@ def draw_line_chart(series: Series, scale: ChartScale) -> str:
 def draw_replica_sparkline(ready: Sequence[float], desired: Sequence[float], scale: ChartScale) -> str:
     """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning color."""
     areas = [
-        f'<path class="area {colour}" d="M{_build_step_function_svg_path(values, scale)}V{scale.y_coordinate(0):.1f}H{LEFT}Z"/>'
+        f'<path class="area {colour}" d="M{_build_step_function_svg_path(values, scale)}V{scale.y_coordinate(0):.1f}H{MARGIN_LEFT}Z"/>'
         for colour, values in (("c1", desired), ("c0", ready))
         if values
     ]
-    box = f"{LEFT} {TOP} {WIDTH - LEFT - RIGHT} {HEIGHT - TOP - BOTTOM}"
+    box = f"{MARGIN_LEFT} {MARGIN_TOP} {WIDTH - MARGIN_LEFT - MARGIN_RIGHT} {HEIGHT - MARGIN_TOP - MARGIN_BOTTOM}"
     return f'<svg viewBox="{box}" preserveAspectRatio="none" role="img">{"".join(areas)}</svg>'
 
 
@@ -146,8 +152,8 @@ def _draw_chart(shapes: str, series: Series, scale: ChartScale) -> str:
 def _draw_grid(scale: ChartScale) -> Iterator[str]:
     for value in (time_ticks if scale.text is format_duration else compute_numeric_axis_ticks)(scale.top, 4):
         y = scale.y_coordinate(value)
-        yield f'<path class="grid" d="M{LEFT} {y:.1f}H{WIDTH - RIGHT}"/>'
-        yield f'<text class="value" x="{LEFT - 6}" y="{y + 4:.1f}">{escape(scale.text(value))}</text>'
+        yield f'<path class="grid" d="M{MARGIN_LEFT} {y:.1f}H{WIDTH - MARGIN_RIGHT}"/>'
+        yield f'<text class="value" x="{MARGIN_LEFT - 6}" y="{y + 4:.1f}">{escape(scale.text(value))}</text>'
 
 
 def _draw_time_axis(scale: ChartScale, height: int, width: int) -> str:
@@ -165,10 +171,10 @@ def _draw_outages(scale: ChartScale, height: int, width: int) -> str:
     for each in sorted(scale.outages, key=lambda outage: outage.begin):
         x, end = scale.x_coordinate(each.begin, width), scale.x_coordinate(each.end, width)
         drawn.append(
-            f'<rect class="outage" x="{x:.1f}" y="{TOP}" width="{max(end - x, 2):.1f}" height="{height - TOP - BOTTOM}"/>'
+            f'<rect class="outage" x="{x:.1f}" y="{MARGIN_TOP}" width="{max(end - x, 2):.1f}" height="{height - MARGIN_TOP - MARGIN_BOTTOM}"/>'
         )
         if x >= free:
-            drawn.append(f'<text class="event" x="{x:.1f}" y="{TOP - 5}">{escape(each.what)}</text>')
+            drawn.append(f'<text class="event" x="{x:.1f}" y="{MARGIN_TOP - 5}">{escape(each.what)}</text>')
             free = x + 7 * len(each.what)
     return "".join(drawn)
 
@@ -178,19 +184,19 @@ def _draw_tooltips(series: Series, scale: ChartScale) -> Iterator[str]:
         begin, end = scale.period * index, min(scale.seconds, scale.period * (index + 1))
         values = "\n".join([f"{name}: {scale.text(each[index])}" for name, each in series.items()])
         yield (
-            f'<rect class="note" x="{scale.x_coordinate(begin):.1f}" y="{TOP}" width="{scale.x_coordinate(end) - scale.x_coordinate(begin):.1f}" '
-            f'height="{HEIGHT - TOP - BOTTOM}"><title>{format_duration(begin)}\n{escape(values)}</title></rect>'
+            f'<rect class="note" x="{scale.x_coordinate(begin):.1f}" y="{MARGIN_TOP}" width="{scale.x_coordinate(end) - scale.x_coordinate(begin):.1f}" '
+            f'height="{HEIGHT - MARGIN_TOP - MARGIN_BOTTOM}"><title>{format_duration(begin)}\n{escape(values)}</title></rect>'
         )
 
 
 def draw_node_heatmap(rows: Sequence[NodeRow], scale: ChartScale, width: int) -> str:
     """Draws a heat map with one row per node, colored by utilization."""
     size = max(2.0, min(16.0, 420 / max(1, len(rows))))
-    height = int(TOP + size * len(rows) + BOTTOM)
+    height = int(MARGIN_TOP + size * len(rows) + MARGIN_BOTTOM)
     paths: dict[str, list[str]] = defaultdict(list)
     texts, zone = [], None
     for number, row in enumerate(rows):
-        y = TOP + size * number
+        y = MARGIN_TOP + size * number
         for begin, end, colour in _iter_color_spans(row):
             x, right = (
                 scale.x_coordinate(begin * scale.period, width),
@@ -199,12 +205,14 @@ def draw_node_heatmap(rows: Sequence[NodeRow], scale: ChartScale, width: int) ->
             paths[colour].append(f"M{x:.1f} {y:.1f}H{right:.1f}v{size - (size > 8):.1f}H{x:.1f}z")
         if row.zone != zone:
             zone = row.zone
-            texts.append(f'<text class="value" x="{LEFT - 6}" y="{y + 11:.1f}">{escape(zone[-8:])}</text>')
+            texts.append(
+                f'<text class="value" x="{MARGIN_LEFT - 6}" y="{y + 11:.1f}">{escape(zone[-8:])}</text>'
+            )
             if number:
-                texts.append(f'<path class="border" d="M0 {y - 0.5:.1f}H{width - RIGHT}"/>')
+                texts.append(f'<path class="border" d="M0 {y - 0.5:.1f}H{width - MARGIN_RIGHT}"/>')
         names = row.names[0] if len(row.names) == 1 else f"{row.names[0]} to {row.names[-1]}"
         texts.append(
-            f'<rect class="note" x="{LEFT}" y="{y:.1f}" width="{width - LEFT - RIGHT}" height="{size:.1f}">'
+            f'<rect class="note" x="{MARGIN_LEFT}" y="{y:.1f}" width="{width - MARGIN_LEFT - MARGIN_RIGHT}" height="{size:.1f}">'
             f"<title>{escape(names)}</title></rect>"
         )
     drawn = "".join(
@@ -222,7 +230,7 @@ def _iter_color_spans(row: NodeRow) -> Iterator[tuple[int, int, str]]:
         if not present
         else "down"
         if ready < present / 2
-        else f"f{min(LEVELS, ceil(full / present * LEVELS - 0.01))}"
+        else f"f{min(UTILIZATION_COLOR_LEVELS, ceil(full / present * UTILIZATION_COLOR_LEVELS - 0.01))}"
         for full, ready, present in zip(
             row.fullness, row.readiness, row.presence or repeat(1.0), strict=False
         )

@@ -201,7 +201,7 @@ def _build_chart_scale(result: Result, results: Sequence[Result], top: float, ki
 def _render_node_heatmap(result: Result, results: Sequence[Result]) -> str:
     scale = _build_chart_scale(result, results, 1.0, _CHARTS[0])
     width = charts.WIDTH * 2 if len(results) == 1 else charts.WIDTH
-    steps = "".join([f'<i class="f{level}"></i>' for level in range(charts.LEVELS + 1)])
+    steps = "".join([f'<i class="f{level}"></i>' for level in range(charts.UTILIZATION_COLOR_LEVELS + 1)])
     return (
         "<figure><h2>Nodes</h2><p>how much of its scarcest resource the pods of each node request</p>"
         f'<ul><li class="steps">empty {steps} full</li><li class="down">not ready</li></ul>'

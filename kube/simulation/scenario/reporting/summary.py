@@ -12,7 +12,7 @@ from kube.simulation.scenario.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.simulation.scenario.result import OTHER, Result, WorkloadResult
+from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Result, WorkloadResult
 
 WORKLOAD_HEADINGS: Final = (
     *("workload", "pods", "succeeded", "failed", "not ready", "displaced"),
@@ -127,7 +127,7 @@ def describe_non_availability_problems(result: Result) -> Iterator[str]:
     """Yields notes on problems other than availability gaps: warnings, problems of other pods, and objects
     that the API server rejected.
     """
-    reported = {each.workload or OTHER for each in result.availability if each.gaps}
+    reported = {each.workload or OTHER_WORKLOAD_NAME for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)
     yield from result.warnings
     for each in result.workloads:

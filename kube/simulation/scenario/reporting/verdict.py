@@ -13,12 +13,18 @@ from kube.simulation.scenario.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.simulation.scenario.result import OTHER, Availability, AvailabilityGap, Result, StepResult
+from kube.simulation.scenario.result import (
+    OTHER_WORKLOAD_NAME,
+    Availability,
+    AvailabilityGap,
+    Result,
+    StepResult,
+)
 
 HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
 _MAX_DESCRIBED_GAPS: Final = 3
 """The maximum number of gaps described per workload."""
-_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
+_INSUFFICIENT_RESOURCE_PATTERN: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
 
 
 def describe_problems(result: Result) -> list[str]:
@@ -98,7 +104,7 @@ def find_scarcest_resource(result: Result) -> str:
 
 def parse_insufficient_resources(message: str) -> list[str]:
     """Returns the resources that a scheduler message reports as insufficient."""
-    return [resource or pods for resource, pods in _INSUFFICIENT.findall(message)]
+    return [resource or pods for resource, pods in _INSUFFICIENT_RESOURCE_PATTERN.findall(message)]
 
 
 def _availability_severity(each: Availability) -> int:
@@ -109,7 +115,7 @@ def _availability_severity(each: Availability) -> int:
 
 def _is_batch_workload(workload: str, result: Result) -> bool:
     """Returns whether a scenario workload has no long-running replicas whose availability is tracked."""
-    return all((each.workload or OTHER) != workload for each in result.availability)
+    return all((each.workload or OTHER_WORKLOAD_NAME) != workload for each in result.availability)
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:

@@ -7,7 +7,7 @@ import pytest
 from cryptography import x509
 
 from kube.apiserver import pki
-from kube.apiserver.coordination.stored_authority import (
+from kube.apiserver.coordination.stored_ca import (
     KEY,
     TOKEN_KEY,
     load_or_create_stored_ca,
