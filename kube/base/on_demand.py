@@ -1,16 +1,15 @@
 """Lazily imported modules and lazily created objects.
 
 An import should be lazy (here or inside a function) only if it needs an optional dependency, is
-platform-specific, or is listed in this table. The figures show how much CPU time the import would add to
-``from kube import Cluster`` plus starting a first cluster.
+platform-specific, or is one of these, which a default cluster does not need at its start:
 
-    aiohttp 24 %, gRPC and protobuf 12 %, dnspython 10 %, CEL 6 %, rich 6 %, structlog 4 %, YAML 3 %
-    the scheduler and NumPy, for a cluster that has no scheduler                                          29 %
-    what a setting turns on: data directory, configuration files, audit, tracing, programs, test bench     8 %
-    real nodes and their network                                                                           8 %
-    custom resources, extension servers, OpenAPI                                                           3 %
-    logs, commands, ports and statistics of pods                                                           3 %
-    the users' client, kubeconfig files, ``kube why``                                                      3 %
+- the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
+- the scheduler and NumPy, for a cluster that has no scheduler
+- what a setting turns on: data directory, configuration files, audit, tracing, programs, feature gates, test bench
+- real nodes and their network
+- custom resources, extension servers, OpenAPI
+- logs, commands, ports and statistics of pods
+- the users' client, kubeconfig files, ``kube why``
 
 The pytest plugin and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` import the cluster's
 modules only when they start a cluster. This keeps ``--help``, ``kube up --detach`` and unrelated pytest runs

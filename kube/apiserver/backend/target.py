@@ -2,11 +2,10 @@
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.gated import apply_gated_defaults
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource, Subresource
@@ -27,7 +26,12 @@ from kube.apiserver.storage.interface import (
 )
 from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.offload import offload
-from kube.base.on_demand import cached_property
+from kube.base.on_demand import LazyModule, cached_property
+
+if TYPE_CHECKING:
+    from kube.api.defaults import gated as gated_defaults
+else:
+    gated_defaults = LazyModule("kube.api.defaults.gated")
 
 _KINDS_WITHOUT_MANAGED_FIELDS: Final = ("Binding", "Eviction")
 """Request kinds that have no managedFields, because they are neither stored nor returned."""
@@ -148,7 +152,7 @@ class ServedResourceContext:
     def _default_and_convert(self, obj: Any, default: Callable[[Any], Any]) -> Any:
         obj = default(obj)
         if self._features is not LATEST and not self.resource.is_custom:
-            obj = apply_gated_defaults(obj, self._features)
+            obj = gated_defaults.apply_gated_defaults(obj, self._features)
         return obj if self.is_stored_version else self._stored.objects.convert_to_own_version(obj)
 
     def _track_managed_fields_same_version(
@@ -159,7 +163,7 @@ class ServedResourceContext:
             # Defaulting may have set fields whose feature gate is disabled. Remove them.
             if ctx.features is not LATEST and not self.resource.is_custom:
                 new = gated_fields.disabled_field_matcher(new.__class__, ctx.features).drop_from(new, given)
-                new = apply_gated_defaults(new, ctx.features)
+                new = gated_defaults.apply_gated_defaults(new, ctx.features)
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
 
     async def _track_fields_across_versions(

@@ -44,7 +44,7 @@ def test_the_period_of_validity_and_the_key_are_read(year: int):
     end = datetime(year, 12, 31, 1, 2, 3, tzinfo=UTC)
     found = certificate.read(make([], end))
     key = KEY.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    assert found == ((), (), BEGIN.timestamp(), end.timestamp(), key)
+    assert found == ((), (), BEGIN.timestamp(), end.timestamp(), key, ())
 
 
 def test_a_damaged_certificate_is_an_error():
