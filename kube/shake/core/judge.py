@@ -47,6 +47,7 @@ def find_differences(
         *failure,
         *states,
         *_find_needless_deletions(learned, trial),
+        *_find_skipped_cleanup(learned, trial),
     ]
 
 
@@ -219,3 +220,38 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
         if not ref.has_generated_name and ref.kind != "Endpoints":
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")
+
+
+def _find_skipped_cleanup(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:
+    """Yields a difference for each object that a finalizer failed to delete. If the test creates the owner
+    again, the state can't show this: the old object takes the place of a new one, as a PVC with old data does.
+    """
+    learned = _truncate_baseline_runs(trial, learned)
+    cleaned_up = set.intersection(*(_deleted_by_finalizers(run) for run in learned))
+    recreated = cleaned_up.intersection(*({ref for ref, _ in run.objects} for run in (*learned, trial)))
+    deleted = {write.ref for write in trial.writes if write.is_deletion and write.changed}
+    for ref in sorted(recreated - deleted):
+        if not ref.has_generated_name:
+            yield Difference(f"{ref} was not deleted", "without faults a finalizer deletes it")
+
+
+def _deleted_by_finalizers(run: RecordedRun) -> set[ObjectRef]:
+    """Returns what the operator deleted between the test's deletion of an object and its own update of that
+    object, which removes its finalizer. Other cleanup is optional, because an operator may miss a deletion
+    that no finalizer delays.
+    """
+    deleted_since: dict[ObjectRef, set[ObjectRef]] = {}
+    found = set[ObjectRef]()
+    for write in run.writes:
+        if not write.changed:
+            continue
+        if write.created:
+            deleted_since.pop(write.ref, None)
+        elif write.is_deletion and write.by == "test":
+            deleted_since[write.ref] = set()
+        elif write.is_deletion and write.by == "operator":
+            for deleted in deleted_since.values():
+                deleted.add(write.ref)
+        elif write.by == "operator" and not write.subresource:
+            found |= deleted_since.get(write.ref, set())
+    return found

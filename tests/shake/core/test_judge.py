@@ -155,6 +155,23 @@ def test_deletions_count_even_if_the_end_is_the_same() -> None:
     assert judged(kept, kept, run(thing(), writes=(create, *surplus, step))) == []
 
 
+@pytest.mark.parametrize("has_finalizer", [True, False])
+def test_what_a_finalizer_deletes_must_not_be_reused_by_the_next_owner(has_finalizer: bool) -> None:
+    ref, owner = thing()[0], thing("owner")[0]
+    create_owner = RecordedWrite(by="test", verb="create", ref=owner, created=True)
+    delete_owner = RecordedWrite(by="test", verb="delete", ref=owner)
+    create = RecordedWrite(by="operator", verb="create", ref=ref, created=True)
+    delete = RecordedWrite(by="operator", verb="delete", ref=ref)
+    finalize = RecordedWrite(by="operator", verb="update", ref=owner)
+    before, after = (create_owner, create, delete_owner), (finalize,) * has_finalizer + (create_owner,)
+    usual = run(thing(), writes=(*before, delete, *after, create))
+    assert judged(usual, usual, usual) == []
+    assert (
+        judged(usual, usual, run(thing(), writes=(*before, *after)))
+        == [f"{A} was not deleted: without faults a finalizer deletes it"] * has_finalizer
+    )
+
+
 def test_a_child_that_is_created_for_a_deleted_owner_and_collected_again_is_no_difference() -> None:
     create = RecordedWrite(by="operator", verb="create", ref=thing()[0], created=True)
     collect = RecordedWrite(by="cluster", verb="delete", ref=thing()[0])
