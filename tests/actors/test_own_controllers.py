@@ -74,6 +74,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("used", "unused"), [("stderr", "stdout"), ("stdout", "stderr")])
 def test_an_exception_in_reconcile_goes_to_the_programs_log_or_else_to_standard_error(used, unused):
     done = subprocess.run([sys.executable, "-c", PROGRAM, used], capture_output=True, text=True, check=True)
@@ -114,6 +115,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.long
 def test_the_programs_other_code_is_heard_on_standard_error_too():
     done = subprocess.run([sys.executable, "-c", OTHER_CODE], capture_output=True, text=True, check=True)
     for what in ("a warning of an actor", "error of an actor", "error of an index", "error of a plugin"):

@@ -123,6 +123,7 @@ async def test_stopping_the_leader_elects_another_within_a_second_and_loses_noth
     assert [event.kv.mod_revision for event in events] == list(range(2, len(found) + 2))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("member", ["leader", "follower"])
 async def test_a_member_that_crashes_is_restarted_and_catches_up(three: World, member: str) -> None:
     load = Load(three.store)

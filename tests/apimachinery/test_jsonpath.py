@@ -66,6 +66,7 @@ def test_a_path_that_does_not_fit(path):
 PARTS = [".", "..", ".spec", ".list", ".status", ".conditions", ".*", "[", "]", "[?(", ")]", "@", ".count", "==", "<", "=", "-", ":", ",", "0", "1", "9" * 5000, "1.", "'", '"', "\\", "\\ud800", "true", "a", "²", " ", "}", "\n"]  # fmt: skip
 
 
+@pytest.mark.long
 def test_no_path_raises_another_error():
     rng = Random(32)
     for _ in range(20_000):

@@ -118,6 +118,7 @@ PARTS = (
 )
 
 
+@pytest.mark.long
 @given(st.lists(st.sampled_from(PARTS), max_size=4), st.text("aks_1.\u212a\u017féÉüßẞςΣ漢٣€\n", max_size=8))
 def test_reduced_classes_match_what_the_whole_ones_do(parts, text):
     pattern = "".join(parts) + r"\pL?"

@@ -258,6 +258,7 @@ async def test_values_come_back_as_they_were_written(tmp_path: Path):
         await check(cluster, rest)
 
 
+@pytest.mark.long
 async def test_numbers_beyond_float64_are_refused(tmp_path: Path):
     def attempt(rest: Rest) -> None:
         define_things(rest)

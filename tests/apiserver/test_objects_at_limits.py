@@ -93,6 +93,7 @@ def test_with_more_managed_fields_than_a_body_may_have_objects(rest: Rest):
     change_and_delete(rest, THING, "wide")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "grown"), [(THING, False), (THING, True), (REVISION, False)], ids=["custom", "grown", "built-in"]
 )

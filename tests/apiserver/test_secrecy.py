@@ -210,6 +210,7 @@ async def test_pods_do_not_tell_the_secrets_that_they_use(client: Client, caplog
     assert not [needle for needle in NEEDLES if needle in text]
 
 
+@pytest.mark.long
 async def test_tokens_are_not_repeated(client: Client, caplog: pytest.LogCaptureFixture):
     account = "/api/v1/namespaces/default/serviceaccounts/default"
     token = (await client.make(f"{account}/token", {"spec": {}}))["status"]["token"]

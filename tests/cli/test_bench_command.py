@@ -144,6 +144,7 @@ def test_compare_gives_no_verdict_on_wall_times_of_a_busy_machine(machine):
         assert compared.notes[0].startswith("The machine was busy")
 
 
+@pytest.mark.long
 @LINUX
 def test_other_processes_count_as_load_and_the_benchmarks_own_do_not():
     program = "import sys, time\nwhile time.process_time() < 0.6: pass\nprint(flush=True)\nsys.stdin.read()"
@@ -184,6 +185,7 @@ def test_an_operator_is_measured_with_its_requests_for_each_object(tmp_path):
     assert rows["operator: processor time for each object"] > 0
 
 
+@pytest.mark.long
 @LINUX
 @pytest.mark.parametrize(
     ("more", "message"),

@@ -48,6 +48,7 @@ def test_version(tmp_path: Path) -> None:
     assert kube("--version", home=tmp_path).stdout == f"kube-actors {version}\n"
 
 
+@pytest.mark.long
 def test_help_names_every_command(tmp_path: Path) -> None:
     text = kube("--help", home=tmp_path).stdout
     for name in ("up", "version", "kubeconfig", "scheduler", "controller-manager", "kubelet", "bench"):
@@ -87,6 +88,7 @@ def test_wrong_usage_exits_with_2(arguments: list[str], line: str, tmp_path: Pat
     assert line in refusal(done)
 
 
+@pytest.mark.long
 def test_a_busy_port_is_reported_in_one_line_and_leaves_no_files(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as busy:
         port = busy.getsockname()[1]
@@ -113,6 +115,7 @@ def test_an_address_of_another_host_is_reported_in_one_line(tmp_path: Path) -> N
     assert "cannot listen on 192.0.2.1" in refusal(done)
 
 
+@pytest.mark.long
 def test_up_changes_no_other_kubeconfig_without_merge(tmp_path: Path) -> None:
     running = start(tmp_path, "--nodes", "1", "--replicas", "1")
     try:
@@ -176,6 +179,7 @@ def test_mistakes_in_a_scheduler_configuration_have_line_and_field(
     assert f"{file}:3: parallelism: Invalid value: 0: should be an integer" in refusal(done)
 
 
+@pytest.mark.long
 def test_mistakes_in_a_simulation_have_line_and_field(tmp_path: Path) -> None:
     file = tmp_path / "f.yaml"
     file.write_text("nodes:\n- name: web\n  cuont: 3\n")

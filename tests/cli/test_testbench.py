@@ -16,6 +16,7 @@ def said(path: str | Path, command: str) -> str:
     return CliRunner().invoke(kube, [*command.split(), "--kubeconfig", str(path)]).output
 
 
+@pytest.mark.long
 def test_commands_set_rules_and_read_requests_for_administrators(tmp_path: Path) -> None:
     tokens = {"secret": UserInfo(username="guest")}
     with KubeServer(nodes=0, controllers=(), scheduler=False, test_bench=True, tokens=tokens) as server:

@@ -34,6 +34,7 @@ def test_its_own_node(rest):
     )
 
 
+@pytest.mark.long
 def test_its_own_lease(rest):
     leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
     rest.until(f"{leases}/node-0", bool, headers=AS_NODE)

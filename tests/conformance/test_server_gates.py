@@ -361,6 +361,7 @@ def our_server(folder: Path, version: str, gates: dict[str, bool], nodes: int = 
         yield Server(rest, ca)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_on", [False, True])
 @pytest.mark.parametrize("gate", IN_1_33 | LATER)
 def test_a_gate_decides(tmp_path: Path, gate: str, is_on: bool) -> None:

@@ -93,6 +93,7 @@ def subset(ready, not_ready, port=80):
     )
 
 
+@pytest.mark.long
 @given(
     st.lists(st.tuples(st.integers(0, 12), st.integers(0, 12)), min_size=1, max_size=4), st.integers(1, 20)
 )

@@ -113,6 +113,7 @@ async def test_the_slices_of_a_service_go_with_it(cluster):
     await cluster.until(none)
 
 
+@pytest.mark.long
 @virtual
 async def test_a_dead_nodes_pods_are_replaced_and_leave_the_service(cluster):
     """The test schedules and runs the pods."""

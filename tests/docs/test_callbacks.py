@@ -111,6 +111,7 @@ def _parameters():
                     yield from ((f"{owner}({each.name})", each.annotation) for each in parameters)
 
 
+@pytest.mark.long
 def test_each_parameter_for_a_callback_is_known_here():
     """One whose type is a function that returns an Awaitable needs no entry."""
     found = {

@@ -41,6 +41,7 @@ def test_a_public_module_has_the_same_names_for_type_checkers_and_programs(packa
         _ = module.Nothing
 
 
+@pytest.mark.long
 def test_the_reference_page_lists_every_public_name_with_its_signature() -> None:
     path = REPOSITORY / "docs/reference/python-api.md"
     if os.environ.get("REWRITE"):
@@ -146,6 +147,7 @@ def test_docs_and_examples_import_only_public_names() -> None:
     assert private == []
 
 
+@pytest.mark.long
 def test_what_earlier_manuals_offered_can_still_be_imported() -> None:
     subprocess.run([sys.executable, "-W", "error", str(RELEASED)], check=True)
 
@@ -162,6 +164,7 @@ def test_an_alias_has_the_objects_of_the_present_module(earlier: str) -> None:
     assert {name: getattr(alias, name) for name in own} == own
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("module", ["kube.testing.seeds", "kube.simulation.seeds"])
 def test_a_module_that_has_moved_still_runs_as_a_program(module: str) -> None:
     command = [sys.executable, "-m", module, "--simulation", "store", "--seeds", "1"]

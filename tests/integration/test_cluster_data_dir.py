@@ -35,6 +35,7 @@ async def test_another_number_of_replicas_is_refused_and_leaves_nothing(tmp_path
     assert threading.active_count() == threads
 
 
+@pytest.mark.long
 async def test_a_start_that_is_cancelled_at_any_moment_leaves_the_directory_free(tmp_path: Path) -> None:
     """This includes moments when a thread reads the directory."""
     threads = threading.active_count()

@@ -221,6 +221,7 @@ async def test_a_data_directory_gives_its_nodes_and_its_leases_back_at_once(tmp_
         assert leads(cluster) == BOTH
 
 
+@pytest.mark.long
 async def test_some_of_the_controllers_run_beside_others_and_never_beside_all(store: Store) -> None:
     """Each controller runs only once. A process with some of the controllers has its own Lease, and stops
     them when another one runs all.

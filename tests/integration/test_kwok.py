@@ -201,6 +201,7 @@ async def with_stages(whole: Cluster, stages: str) -> None:
         await whole.client.create(row.objects.decode(json.dumps(body).encode()))
 
 
+@pytest.mark.long
 async def test_an_endless_expression_stops_only_its_stage(monkeypatch):
     monkeypatch.setattr(jq_process, "TIMEOUT", 0.5)
     async with Cluster(nodes=0) as whole:

@@ -130,6 +130,7 @@ async def test_a_policy_can_be_removed_and_then_the_start_is_completed(
         await client.wait_for(ServiceAccount, "default", lambda _: True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("hangs", "reason"), [(False, "connection refused"), (True, "no answer to Post")])
 async def test_a_dead_webhook(
     tmp_path: Path,

@@ -162,6 +162,7 @@ async def test_the_kernel_takes_all_rules(accepted, machine):
         await machine.run("nft", "-f", "-", stdin=replace_table_script(name, table).encode())
 
 
+@pytest.mark.long
 async def test_dns_answers_every_question_and_forgets_every_object(accepted):
     index = ClusterDNSIndex()
     changed = {

@@ -57,6 +57,7 @@ async def test_a_wait_retries_a_request_that_fails_for_a_while(cluster, client, 
     assert (await waiting).metadata.name == "settings"
 
 
+@pytest.mark.long
 async def test_a_watch_is_sent_again_after_429(cluster, remote):
     rule = cluster.faults.fail(status=429, verb="watch", resource="namespaces", times=1)
     async with remote.watch("namespaces") as events:

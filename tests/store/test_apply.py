@@ -340,6 +340,7 @@ def test_keys_only_omits_only_the_values() -> None:
 # ---- replicas
 
 
+@pytest.mark.long
 @given(st.lists(REQUESTS.filter(allowed), max_size=30), st.integers(0, 30))
 @settings(max_examples=150, deadline=None)
 def test_replicas_agree_though_one_was_restored_from_a_snapshot_and_prunes(

@@ -3,6 +3,7 @@
 import asyncio
 from ipaddress import ip_address, ip_network
 
+import pytest
 from msgspec.structs import replace
 
 from kube import Cluster
@@ -76,6 +77,7 @@ def test_each_service_without_a_class_gets_an_address_and_loses_it_with_its_type
     run(main())
 
 
+@pytest.mark.long
 def test_a_copy_keeps_addresses_but_those_of_real_nodes_and_gives_further_ones():
     async def main():
         async with started(load_balancers=True) as cluster:

@@ -57,6 +57,7 @@ async def test_a_pod_waits_for_its_rules(world):
     )
 
 
+@pytest.mark.long
 async def test_rules_that_the_kernel_refuses_are_loaded_again(world):
     client, kernel, _ = world
     await until(lambda: kernel.commands)

@@ -59,6 +59,7 @@ async def get(url: str, token: str = "root") -> tuple[int, str]:
         return answer.status, await answer.text()
 
 
+@pytest.mark.long
 async def test_the_api_server_passes_requests_on(kube_cluster: Cluster, node: str):
     api = f"{kube_cluster.url}/api/v1"
     pod = f"{api}/namespaces/default/pods/web"
@@ -112,6 +113,7 @@ async def test_the_proxy_reaches_the_ports_of_far_pods(
     await runner.cleanup()
 
 
+@pytest.mark.long
 async def test_a_kubelet_asks_the_api_server_who_may_do_what(node: str):
     assert await get(f"{node}/containerLogs/default/web/main") == (200, "one\ntwo\n")
     assert await get(f"{node}/nothing") == (404, "404 page not found\n")
@@ -137,6 +139,7 @@ async def test_logs_and_pods_can_only_be_read(kube_cluster: Cluster, node: str):
                 assert (answer.status, answer.headers.get("Allow")) == (405, "GET"), url
 
 
+@pytest.mark.long
 async def test_the_use_of_resources(kube_cluster: Cluster, node: str):
     """The API server passes on the answers of the kubelet's own server, which metrics-server asks directly."""
     await kube_cluster.add_node(KubeletConfig(node_name="near", unschedulable=True))

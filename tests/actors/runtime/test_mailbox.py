@@ -89,6 +89,7 @@ async def test_a_stream_that_overflows_is_closed_until_it_is_resumed():
     assert box.put(6) is True
 
 
+@pytest.mark.long
 @given(st.lists(st.tuples(st.sampled_from("abcde"), st.integers())), st.integers(1, 5))
 def test_coalescing_keeps_the_last_of_each_key_in_the_order_of_the_first(messages, capacity):
     box = mailbox(capacity, Overflow.COALESCE)

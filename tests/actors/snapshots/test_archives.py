@@ -125,6 +125,7 @@ def test_logs_are_not_kept_in_memory(load):
     assert peak_memory(lambda: load(data)) < 5 << 20
 
 
+@pytest.mark.long
 def test_a_gzip_bomb_is_refused_early(load):
     bomb = gzip.compress(b" " * (1 << 20)) * 10_000
 

@@ -82,6 +82,7 @@ def shop():
     return run(prepare())
 
 
+@pytest.mark.long
 def test_objects_keep_their_uids_versions_owners_and_status(shop):
     async def main():
         async with copy_of(shop[0], replicas=3) as copy:

@@ -163,6 +163,7 @@ def test_manifests_and_the_start_of_a_dump_are_refused(load, tmp_path):
         Snapshot.load(tmp_path / "cut")
 
 
+@pytest.mark.long
 def test_a_failure_finds_the_nodes_of_a_dump_by_their_zone():
     async def main():
         snapshot = Snapshot.load(EXAMPLE.with_name("what-if") / "cluster.json")

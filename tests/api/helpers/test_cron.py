@@ -86,6 +86,7 @@ def numbers(least, most):
     return st.sets(st.integers(least, most), min_size=1, max_size=6)
 
 
+@pytest.mark.long
 @given(
     minutes=numbers(0, 59),
     hours=numbers(0, 23),

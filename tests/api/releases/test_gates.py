@@ -25,6 +25,7 @@ def as_list(expected: str | list[str] | None) -> list[str]:
     return [expected] if isinstance(expected, str) else expected or []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_on", [False, True], ids=["off", "on"])
 @pytest.mark.parametrize("name", GATES)
 def test_a_gate_decides_the_response(name: str, is_on: bool, tmp_path: Path) -> None:

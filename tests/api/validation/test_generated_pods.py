@@ -129,6 +129,7 @@ def test_defaulting_is_idempotent_and_changes_nothing_that_was_given(tree):
     assert build(json.loads(msgspec.json.encode(filled))) == filled
 
 
+@pytest.mark.long
 @given(pods())
 @settings(max_examples=30, deadline=None)
 def test_an_unchanged_pod_can_be_written_again(tree):

@@ -63,6 +63,7 @@ async def admin(kube_cluster: Cluster, tmp_path: Path):
 pytestmark = pytest.mark.kube_cluster(nodes=0, listen=("127.0.0.1", 0))
 
 
+@pytest.mark.long
 async def test_a_joined_node_runs_programs_for_its_pods(admin: Admin):
     client, rules = admin.cluster.client, (parse_rule_shorthand("talker=echo hello"),)
     talker = Pod(
@@ -74,6 +75,7 @@ async def test_a_joined_node_runs_programs_for_its_pods(admin: Admin):
         await client.wait_for(Pod, "talker", lambda pod: pod.status.phase == "Succeeded", timeout=20)
 
 
+@pytest.mark.long
 async def test_a_node_joins_and_continues_without_a_token(admin: Admin):
     client = admin.cluster.client
     async with run_joined_node(admin.joining(await admin.token())):

@@ -151,6 +151,7 @@ def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
         assert process.returncode == 2
 
 
+@pytest.mark.long
 def test_a_program_that_does_not_exist() -> None:
     with pytest.raises(ShakeSetupError, match="cannot start no-such-operator: No such file"):
         shake(["no-such-operator"], "true", nodes=0)

@@ -53,6 +53,7 @@ def test_refusals(flags: list[str], reason: str, tmp_path: Path, monkeypatch: py
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.long
 async def test_it_compacts_limits_and_tells_of_itself(tmp_path: Path) -> None:
     url = "http://127.0.0.1:0"
     process = kube(

@@ -79,6 +79,7 @@ def short_path() -> Iterator[Path]:
         yield Path(folder)
 
 
+@pytest.mark.long
 async def test_unix_sockets_are_made_and_taken_away(tmp_path: Path, short_path: Path) -> None:
     path, pages = short_path / "store", short_path / "pages"
     with socket.socket(socket.AF_UNIX) as killed:
@@ -156,6 +157,7 @@ def test_refusals(arguments: list[str], line: str) -> None:
     assert line in refusal(*arguments, *free)
 
 
+@pytest.mark.long
 async def test_tls(tmp_path: Path) -> None:
     """With the flags of etcd, and a loop that is not asyncio's own."""
     authority = Authority(tmp_path, "authority")

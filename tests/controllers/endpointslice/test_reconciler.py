@@ -2,6 +2,7 @@
 
 from math import ceil
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -69,6 +70,7 @@ def desired_of(state):
     return desired
 
 
+@pytest.mark.long
 @given(st.lists(states, min_size=1, max_size=6))
 def test_slices_hold_what_is_desired(history):
     api = Api()

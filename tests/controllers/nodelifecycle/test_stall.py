@@ -32,6 +32,7 @@ async def clock():
     guard.stop()
 
 
+@pytest.mark.long
 async def test_a_minutes_block_taints_nobody(cluster, clock):
     await namespace(cluster, "kube-node-lease")
     for name in ("a", "b"):

@@ -19,6 +19,7 @@ asyncio.run(ImageStore(Path(sys.argv[1])).pull(sys.argv[2]))
 """
 
 
+@pytest.mark.long
 async def test_a_killed_pull_is_continued_by_the_next(front, store, tmp_path):
     image = Built(layer(entry("file", os.urandom(3_000_000))))
     await push(front.registry, "killed", image)

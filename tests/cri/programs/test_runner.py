@@ -187,6 +187,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.long
 def test_programs_end_when_the_cluster_is_killed(tmp_path: Path):
     out = tmp_path / "out"
     cluster = subprocess.Popen([sys.executable, "-c", SCRIPT], env={**os.environ, "OUT": str(out)})

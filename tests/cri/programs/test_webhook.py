@@ -89,6 +89,7 @@ async def served(cluster: Cluster) -> None:
                 return
 
 
+@pytest.mark.long
 @pytest.mark.kube_cluster(
     listen=("127.0.0.1", 0), programs=[ImageRule(image="example.com/hook", command=HOOK)]
 )

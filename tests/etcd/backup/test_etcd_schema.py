@@ -330,6 +330,7 @@ def test_a_revision_is_read_from_its_key(key: bytes) -> None:
     assert parse_revision_key(key) == (7, len(key) == 18)
 
 
+@pytest.mark.long
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 1 << 20), st.binary(min_size=1, max_size=4)), max_size=4))
 def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]]) -> None:

@@ -88,6 +88,7 @@ def durable(tmp_path: Path) -> Iterator[Server]:
     made.kill()
 
 
+@pytest.mark.long
 async def test_a_member_that_dies_and_comes_back_loses_and_repeats_nothing(durable: Server) -> None:
     async with connected(durable.endpoint, seconds=1.0) as store:
         batches: list[WatchBatch] = []

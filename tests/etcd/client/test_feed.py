@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -93,6 +94,7 @@ def piece(history: Sequence[list[Event]], first: int, last: int) -> list[Event]:
     return [each for revision in history[first - 1 : last] for each in revision]
 
 
+@pytest.mark.long
 @given(histories, watches, st.integers(0, 5), st.data())
 def test_every_watch_gets_its_part_of_history(
     shape: list[list[tuple[bytes, EventType]]],

@@ -91,6 +91,7 @@ async def test_invalid_certificates(tmp_path: Path, pki: Path) -> None:
             Etcd3Store(parse_url("etcd://127.0.0.1:1", ca_file=path), SystemClock())
 
 
+@pytest.mark.long
 async def test_users_and_their_permissions(server: Server) -> None:
     etcdctl = etcd_binary(DISTRO).with_name("etcdctl")
 

@@ -70,6 +70,7 @@ def test_a_failure_finds_the_zones_of_a_dump_and_load_starts_its_autoscaler(tmp_
     assert (result.cost, result.notes) == (3, ())
 
 
+@pytest.mark.long
 def test_the_report_says_what_is_left_out(tmp_path: Path) -> None:
     webhook = {
         "name": "policy.example.com",

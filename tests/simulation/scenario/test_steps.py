@@ -110,6 +110,7 @@ def test_the_load_follows_a_time_series_from_a_spreadsheet(tmp_path: Path) -> No
     assert (desired[20], desired[70], desired[-1]) == (1, 5, 2)
 
 
+@pytest.mark.long
 def test_nodes_are_paid_for_while_they_exist(tmp_path: Path) -> None:
     result = play(
         tmp_path,

@@ -53,6 +53,7 @@ def in_steps(store: KVStore, revision: int, work: int) -> tuple[HashKV, int]:
     return made, steps
 
 
+@pytest.mark.long
 @given(st.lists(WRITES, max_size=20), st.floats(0, 1), st.floats(0, 1), st.integers(1, 5_000))
 @settings(max_examples=150, deadline=None)
 def test_it_depends_on_the_content_alone(histories: list, compacted: float, at: float, work: int) -> None:
@@ -72,6 +73,7 @@ def test_it_depends_on_the_content_alone(histories: list, compacted: float, at: 
         assert in_steps(each, revision, work)[0] == wanted
 
 
+@pytest.mark.long
 @given(st.lists(WRITES, min_size=1, max_size=12), st.integers(1, 4))
 @settings(max_examples=100, deadline=None)
 def test_what_comes_later_does_not_change_the_hash_of_a_revision(histories: list, work: int) -> None:

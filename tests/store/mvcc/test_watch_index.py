@@ -1,5 +1,6 @@
 """Lookup by key finds exactly the ranges that contain the key."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -22,6 +23,7 @@ def holds(key: bytes, start: bytes, end: bytes) -> bool:
     return start <= key and (end == ALL_KEYS_END or key < end)
 
 
+@pytest.mark.long
 @given(st.lists(RANGES, max_size=12), st.lists(KEYS, max_size=8), st.data())
 @settings(max_examples=200, deadline=None)
 def test_finds_the_ranges_that_hold_a_key(ranges: list, keys: list[bytes], data: st.DataObject) -> None:

@@ -99,6 +99,7 @@ def check(path: Path, limit: int, ballast: Path, writers: int = 1) -> None:
     assert after == 1
 
 
+@pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
 def test_files_that_may_not_grow(tmp_path: Path) -> None:
     check(tmp_path / "data", 6_000_000, tmp_path / "none")

@@ -23,6 +23,7 @@ def test_the_rfcs_own_example() -> None:
     assert hpack.Decoder(1024).decode(block) == ((b":authority", b"www.example.com"),)
 
 
+@pytest.mark.long
 @given(blocks=st.lists(st.tuples(FIELDS, st.booleans(), st.sampled_from([None, 0, 100, 4096])), max_size=6))
 def test_what_another_encoder_says_is_understood(
     blocks: list[tuple[list[tuple[bytes, bytes]], bool, int | None]],
