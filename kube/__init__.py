@@ -4,7 +4,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from kube.base.aliases import AliasFinder
-from kube.base.exports import HintFinder, lazy_exports
+from kube.base.exports import ImportSuggestionFinder, lazy_exports
 from kube.base.version import VERSION
 
 if TYPE_CHECKING:
@@ -127,4 +127,4 @@ __all__ = [
 
 __version__ = VERSION
 
-sys.meta_path += (AliasFinder, HintFinder)
+sys.meta_path += (AliasFinder, ImportSuggestionFinder)

@@ -209,7 +209,7 @@ def declared(package: str) -> list[str]:
 def render_type(package: str, name: str) -> Iterator[str]:
     fields = schema.fields_of(package, name)
     renamed = {attribute_name(f.json): f.json for f in fields if attribute_name(f.json) != f.json}
-    kind = schema.is_kind(package, name)
+    kind = schema.has_type_meta(package, name)
     if kind:
         renamed["api_version"] = "apiVersion"
     suffix = ""

@@ -95,13 +95,17 @@ def _class(message: descriptor_pb2.DescriptorProto) -> str:
     arguments: list[str] = []
     for field in message.field:
         name, kind = field.name, _type(field)
-        is_message = field.type == Field.TYPE_MESSAGE
+        is_list_wrapped_in_message = field.type == Field.TYPE_MESSAGE
         if field.label == Field.LABEL_REPEATED:
-            container = "RepeatedCompositeFieldContainer" if is_message else "RepeatedScalarFieldContainer"
+            container = (
+                "RepeatedCompositeFieldContainer"
+                if is_list_wrapped_in_message
+                else "RepeatedScalarFieldContainer"
+            )
             lines += ["    @property", f"    def {name}(self) -> {container}[{kind}]: ..."]
-            items = f"{kind} | Mapping[str, Any]" if is_message else kind
+            items = f"{kind} | Mapping[str, Any]" if is_list_wrapped_in_message else kind
             arguments.append(f"{name}: Iterable[{items}] = ...")
-        elif is_message:
+        elif is_list_wrapped_in_message:
             lines += ["    @property", f"    def {name}(self) -> {kind}: ..."]
             arguments.append(f"{name}: {kind} | Mapping[str, Any] | None = ...")
         else:

@@ -61,7 +61,7 @@ queued again after a restart.
 """
 
 
-def _is_from_stale_cache(key: str, error: BaseException) -> bool:
+def _is_stale_cache_error(key: str, error: BaseException) -> bool:
     """Returns whether the error just indicates a stale cache: a conflict, a deleted object or a terminating
     namespace.
     """
@@ -199,29 +199,29 @@ class Controller(Actor[Message]):
             except Exception as error:  # noqa: BLE001  # logged and requeued
                 self._handle_failure(key, error)
             else:
-                self._handle_success(key, result)
+                self._on_reconcile_succeeded(key, result)
             queue.done(key)
         self._running -= 1
 
-    def _handle_success(self, key: str, result: Result) -> None:
+    def _on_reconcile_succeeded(self, key: str, result: Result) -> None:
         if not result.deferred:
             self._queue.forget(key)
             self._log_muted_until.pop(key, None)
         if result.requeue_after is not None:
             self._queue.add_after(key, min(result.requeue_after, MAX_DELAY_SECONDS))
-            self._save_cause_for_retry(key)
+            self._save_trace_parent_for_retry(key)
             self._arm_timer_for_delayed_keys()
 
     def _handle_failure(self, key: str, error: BaseException) -> None:
         self._log_failure(key, error, self._queue.add_rate_limited(key))
-        self._save_cause_for_retry(key)
+        self._save_trace_parent_for_retry(key)
         self._arm_timer_for_delayed_keys()
 
     def _log_failure(self, key: str, error: BaseException, seconds: float) -> None:
         """Logs a reconcile failure, at most once per backoff period of the key."""
         now = self.context.clock.monotonic()
         may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= MAX_STALE_CACHE_RETRIES
-        if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._log_muted_until.get(key, now):
+        if (may_be_stale and _is_stale_cache_error(key, error)) or now < self._log_muted_until.get(key, now):
             return
         self._log_muted_until[key] = now + max(seconds, LOG_INTERVAL_SECONDS)
         log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)
@@ -231,7 +231,7 @@ class Controller(Actor[Message]):
         else:
             line.error("reconcile failed", exc_info=error)
 
-    def _save_cause_for_retry(self, key: str) -> None:
+    def _save_trace_parent_for_retry(self, key: str) -> None:
         """Saves what triggered this reconcile, so that the retry is traced to the same trigger. A newer
         trigger takes precedence.
         """

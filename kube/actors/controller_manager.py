@@ -36,7 +36,7 @@ from kube.controllers.activation import ACTIVATION
 from kube.controllers.cache_metrics import register_cache_gauges
 from kube.controllers.framework.interface import Controller, Environment, Watch
 from kube.controllers.framework.metrics import make_stale_sync_counter
-from kube.controllers.framework.missed import FailedChangeRetrier
+from kube.controllers.framework.missed import WatchHandlerRetrier
 from kube.controllers.initializers import NewController, is_built_in
 from kube.controllers.names import EVENT_SOURCES, QUEUES, SERVICE_ACCOUNTS, select_enabled_controllers
 
@@ -295,7 +295,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         def create_actor() -> ControllerActor:
             controller = initializer(environment)
             self._running[name] = controller, store
-            changes = FailedChangeRetrier(controller, self.informers, enqueue_after)
+            changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
             # After a restart, requeue the keys that were still pending. Informers only resend the keys of
             # objects that still exist.
             first = (
@@ -320,7 +320,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
     def _subscribe_controller_watches(
         self,
         name: str,
-        changes: FailedChangeRetrier,
+        changes: WatchHandlerRetrier,
         ref: Ref[ControllerMessage],
         caches: dict[str, Lister[Any]],
         first: Iterable[str],

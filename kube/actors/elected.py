@@ -56,7 +56,7 @@ def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> s
     return names if len(names) <= MAX_SUBSET_NAME_LENGTH else f"{crc32(names.encode()):08x}"
 
 
-def new_identity(rng: SeededRandom) -> str:
+def new_leader_election_identity(rng: SeededRandom) -> str:
     """Returns a leader election identity in upstream's ``HOST_UUID`` format."""
     return f"{socket.gethostname()}_{rng.uid()}"
 
@@ -164,7 +164,7 @@ class LeaderElectedRunner(Actor[None]):
             self._finished = True
             return
         room = (
-            self.context.tasks.start(self._stop_when_full_lease_acquired(ref), name="make room")
+            self.context.tasks.start(self._stop_when_main_lease_is_taken(ref), name="make room")
             if self._full_lease
             else None
         )
@@ -192,7 +192,7 @@ class LeaderElectedRunner(Actor[None]):
                 )
             await self.context.clock.sleep(self._candidacy.config.retry_period)
 
-    async def _stop_when_full_lease_acquired(self, ref: Ref[Any]) -> None:
+    async def _stop_when_main_lease_is_taken(self, ref: Ref[Any]) -> None:
         """Stops this subset of controllers when another process acquires the Lease for the full component."""
         self._has_yielded = False
         await self._observer.wait_for_lease_state(self._full_lease, held=True)

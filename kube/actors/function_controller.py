@@ -10,14 +10,14 @@ from functools import partial
 from typing import Any
 
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_identity
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_leader_election_identity
 from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.arguments import check_argument_types
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import get_loop_scheduler
+from kube.base.checkpoints import get_checkpoint_scheduler
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.interface import Transport
@@ -133,13 +133,15 @@ class Controller:
                 if isinstance(transport, LeaderGatedTransport)
                 else client.transport
             )
-            own = client._copy_for_controller(name, inner)  # noqa: SLF001  # internal API
+            own = client._copy_with_field_manager(name, inner)  # noqa: SLF001  # internal API
             initializers = {"function": partial(new_reconciler, client=own)}
             return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
 
         if lease:
             candidacy = LeaderElectionSettings(
-                identity=new_identity(SeededRandom.system()), lease=lease, namespace=client.namespace
+                identity=new_leader_election_identity(SeededRandom.system()),
+                lease=lease,
+                namespace=client.namespace,
             )
             await system.start(
                 lambda: LeaderElectedRunner("manager", create_manager, reported, candidacy), name="election"
@@ -152,7 +154,9 @@ def _create_actor_system(client: Client) -> ActorSystem:
     """Creates an actor system with a fixed seed and the loop's stopwatch, so that runs on virtual time are
     deterministic.
     """
-    return ActorSystem(clock=client.clock, chance=SeededRandom(0), stopwatch=get_loop_scheduler().stopwatch)
+    return ActorSystem(
+        clock=client.clock, chance=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch
+    )
 
 
 def _require_async(function: Any) -> None:

@@ -78,7 +78,9 @@ class WatchStream(ListWatch[T]):
         )
 
 
-def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> Listener[T]:
+def _make_message_sending_listener(
+    name: str, handler: Handler[T], on_synced: tuple[Tell, ...]
+) -> Listener[T]:
     """Returns a listener that sends the messages that ``handler`` returns for each change. After the initial
     list, it sends ``on_synced``. If the handler raises, nothing is sent for that change.
     """
@@ -97,7 +99,7 @@ def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell
     return send
 
 
-def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
+def _make_enqueue_keys_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
     """Returns a listener that sends the actor ``ref`` the keys for each change. After the initial list, it
     also sends the message ``synced``.
     """
@@ -155,22 +157,22 @@ class Informer(SharedInformer[T]):
         """
         require_non_async_function("a handler", handler)
         if handler is None:
-            self._set_listener(name, self._make_synced_listener(tuple(on_synced)))
+            self._set_listener(name, self._make_initial_sync_notifier(tuple(on_synced)))
         else:
-            self._set_listener(name, _make_message_listener(name, handler, tuple(on_synced)))
+            self._set_listener(name, _make_message_sending_listener(name, handler, tuple(on_synced)))
 
     def add_key_subscriber(
         self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any
     ) -> None:
         """Like ``add_handler``, but all keys and ``on_synced`` go to one actor."""
-        self._set_listener(name, _make_key_listener(ref, keys, missed, on_synced))
+        self._set_listener(name, _make_enqueue_keys_listener(ref, keys, missed, on_synced))
 
     def _set_listener(self, name: str, listener: Listener[T]) -> None:
         self.remove_handler(name)
         self._handlers[name] = listener
         self.listen(listener)
 
-    def _make_synced_listener(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
+    def _make_initial_sync_notifier(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
         """Returns a listener that sends ``on_synced`` after the initial list and then unregisters itself."""
 
         def notify_when_synced(old: T | None, new: T | None) -> Awaitable[None] | None:

@@ -10,16 +10,16 @@ from kube.actors.runtime.errors import MailboxFullError, UnrecoverableError
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.ref import Ref
 from kube.store.local import LocalStore
-from kube.store.member import Input, Member, PruneCompactedBatch, Tick, fsync_and_resume_member
+from kube.store.member import Input, Member, PruneCompactedRevisions, Tick, fsync_and_resume_member
 from kube.store.raft.messages import Snapshot
-from kube.store.wal.syncer import InlineSyncer, Syncer
+from kube.store.wal.syncer import InlineIoExecutor, Syncer
 
 if TYPE_CHECKING:
     from kube.store.wal.storage import WalStorage
 
 _TICK = Tick()
 _UNCOUNTED = Tick(counts=False)
-_PRUNE = PruneCompactedBatch()
+_PRUNE = PruneCompactedRevisions()
 _PRUNE_PAUSE = 0.01
 """The pause in seconds between pruning batches, which lets other tasks run."""
 
@@ -41,10 +41,10 @@ class StoreMember(Actor[Input]):
         self._ticked = False
         """Whether a tick waits in the mailbox."""
         self._asked_to_prune = False
-        """Whether a ``PruneCompactedBatch`` waits in the mailbox."""
+        """Whether a ``PruneCompactedRevisions`` waits in the mailbox."""
         self._prunes: asyncio.Task[None] | None = None
         self._storage: WalStorage | None = None
-        self._syncer: Syncer = InlineSyncer()
+        self._syncer: Syncer = InlineIoExecutor()
 
     def on_start(self) -> Awaitable[None] | None:
         if self._store.front.directory is not None:
@@ -82,7 +82,7 @@ class StoreMember(Actor[Input]):
         if self._storage is not None:
             self._storage.set_snapshot_due_callback(None)
         if self._member is not None:
-            self._store.front.member_stopped(self._member)
+            self._store.front.on_member_stopped(self._member)
 
     def receive_batch(self, messages: list[Input]) -> Awaitable[None] | None:
         """Handles a batch of messages. Messages that arrive while the member waits for its disk form the next
@@ -94,15 +94,15 @@ class StoreMember(Actor[Input]):
         try:
             settling = member.handle(messages)
         except Exception:
-            self._store.front.member_stopped(member)  # stop clients from reading a partially applied batch
+            self._store.front.on_member_stopped(member)  # stop clients from reading a partially applied batch
             raise
-        return self._finish_input_batch(member) if settling else None
+        return self._fsync_and_resume_member(member) if settling else None
 
-    async def _finish_input_batch(self, member: Member) -> None:
+    async def _fsync_and_resume_member(self, member: Member) -> None:
         try:
             await self._run_disk_operation(partial(fsync_and_resume_member, member, self._syncer))
         except Exception:
-            self._store.front.member_stopped(member)  # stop clients from reading a partially applied batch
+            self._store.front.on_member_stopped(member)  # stop clients from reading a partially applied batch
             raise
 
     async def _run_disk_operation(self, work: Callable[[], Awaitable[None]]) -> None:
@@ -124,17 +124,17 @@ class StoreMember(Actor[Input]):
         front = self._store.front
         clock, seconds = self.context.clock, front.config.tick
         while True:
-            await front.wait_until_ticks_needed()
+            await front.wait_until_raft_ticks_needed()
             await clock.sleep(seconds)
             assert self._member is not None
             if not (self._ticked and self._member.unsettled):
                 self._ticked = submit(_TICK if front.should_advance_raft_tick(self._id) else _UNCOUNTED)
             if self._member.pruning and (self._prunes is None or self._prunes.done()):
                 self._prunes = self.context.tasks.start(
-                    self._drive_version_pruning(self._member, submit), name="prune"
+                    self._prune_old_revisions_until_done(self._member, submit), name="prune"
                 )
 
-    async def _drive_version_pruning(self, member: Member, submit: Callable[[Input], bool]) -> None:
+    async def _prune_old_revisions_until_done(self, member: Member, submit: Callable[[Input], bool]) -> None:
         while member.pruning:
             if not self._asked_to_prune:
                 self._asked_to_prune = submit(_PRUNE)

@@ -10,7 +10,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from kube.api.json_schema.facts import ATOMIC
-from kube.api.schema import Field, GoType, fields_of, is_kind
+from kube.api.schema import Field, GoType, fields_of, has_type_meta
 from kube.apimachinery.managedfields.schema import (
     BOOLEAN,
     DEDUCED,
@@ -60,7 +60,7 @@ def get_builtin_merge_schema(package: str, name: str) -> SchemaNode:
 def _struct_schema(package: str, name: str, atomic: bool) -> SchemaNode:
     def build_fields() -> dict[str, SchemaNode]:
         found = {field.json: _field_schema(field) for field in fields_of(package, name)}
-        return {"apiVersion": STRING, "kind": STRING, **found} if is_kind(package, name) else found
+        return {"apiVersion": STRING, "kind": STRING, **found} if has_type_meta(package, name) else found
 
     return SchemaNode(map=MapSchema(build_fields, atomic=atomic))
 

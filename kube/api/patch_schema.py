@@ -6,7 +6,7 @@ Source of the semantics: the ``patchStrategy`` and ``patchMergeKey`` tags, and
 
 from functools import cache
 
-from kube.api.schema import Field, GoType, fields_of, is_kind
+from kube.api.schema import Field, GoType, fields_of, has_type_meta
 from kube.apimachinery.patch.errors import UnknownFieldError
 from kube.apimachinery.patch.strategic import UNTYPED, PatchSchema
 from kube.base.on_demand import cached_property
@@ -29,7 +29,7 @@ class GoStructPatchSchema:
     def _lookup_field(self, json_name: str) -> Field | None:
         """Returns the field, or None for kind and apiVersion. Raises UnknownFieldError."""
         field = self.fields.get(json_name)
-        if field is None and not (json_name in _TYPE_META and is_kind(self._package, self._name)):
+        if field is None and not (json_name in _TYPE_META and has_type_meta(self._package, self._name)):
             raise UnknownFieldError(f"{self._package.rpartition('/')[2]}.{self._name}", json_name)
         return field
 

@@ -136,7 +136,7 @@ class Field(Struct, frozen=True, kw_only=True):
     enum: tuple[str, ...] = ()
 
     @property
-    def is_message(self) -> bool:
+    def is_list_wrapped_in_message(self) -> bool:
         """Whether protobuf wraps this list in a message of its own, instead of encoding it as a repeated field."""
         return "=[]" in self.go_type and self.proto_kind == "bytes"
 
@@ -215,7 +215,7 @@ def type_names_in_package(package: str) -> tuple[str, ...]:
     return tuple(name for where, name in _all_type_keys() if where == package)
 
 
-def is_kind(package: str, name: str) -> bool:
+def has_type_meta(package: str, name: str) -> bool:
     """Whether the type has ``kind`` and ``apiVersion``."""
     return any(
         row[0] == "(inline)" and row[1].endswith("TypeMeta")

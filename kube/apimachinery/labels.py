@@ -260,7 +260,7 @@ def matches_without_validation(selector: LabelSelector | Labels | None, labels: 
     )
 
 
-def labels_match_stored_selector(selector: LabelSelector | None, labels: Labels) -> bool:
+def matches_if_selector_is_valid(selector: LabelSelector | None, labels: Labels) -> bool:
     return matches_without_validation(selector, labels) and parse_selector_or_match_nothing(selector).matches(
         labels
     )

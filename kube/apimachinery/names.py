@@ -142,7 +142,7 @@ _HEADER_COMPLAINT: Final = regex_error(
 )
 
 
-def exceeds_bytes(value: str, limit: int) -> bool:
+def exceeds_utf8_byte_limit(value: str, limit: int) -> bool:
     """Returns whether the value has more than `limit` bytes in UTF-8, since Go measures strings in bytes."""
     if len(value) > limit:
         return True
@@ -150,7 +150,7 @@ def exceeds_bytes(value: str, limit: int) -> bool:
 
 
 def _check_pattern_and_length(value: str, pattern: re.Pattern[str], complaint: str, limit: int) -> Complaints:
-    too_long = exceeds_bytes(value, limit)
+    too_long = exceeds_utf8_byte_limit(value, limit)
     if pattern.fullmatch(value):
         return (max_length_error(limit),) if too_long else ()
     return (max_length_error(limit), complaint) if too_long else (complaint,)
@@ -211,13 +211,13 @@ def check_label_key(value: str) -> Complaints:
     if slash and not prefix:
         complaints.append(f"prefix part {MUST_BE_NON_EMPTY}")
     elif slash:
-        if exceeds_bytes(prefix, DNS1123_SUBDOMAIN_MAX):
+        if exceeds_utf8_byte_limit(prefix, DNS1123_SUBDOMAIN_MAX):
             complaints.append(f"prefix part {_max_bytes_error(DNS1123_SUBDOMAIN_MAX)}")
         if not SUBDOMAIN_RE.fullmatch(prefix):
             complaints.append(f"prefix part {_SUBDOMAIN_COMPLAINT}")
     if not name:
         complaints.append(f"name part {MUST_BE_NON_EMPTY}")
-    elif exceeds_bytes(name, LABEL_VALUE_MAX):
+    elif exceeds_utf8_byte_limit(name, LABEL_VALUE_MAX):
         complaints.append(f"name part {_max_bytes_error(LABEL_VALUE_MAX)}")
     if not _NAME_PART_RE.fullmatch(name):
         complaints.append(f"name part {_KEY_COMPLAINT}")
@@ -227,7 +227,7 @@ def check_label_key(value: str) -> Complaints:
 @_memoized
 def check_label_value(value: str) -> Complaints:
     """Validates a label value: empty, or at most 63 characters from `A-Za-z0-9-_.`."""
-    too_long = (_max_bytes_error(LABEL_VALUE_MAX),) if exceeds_bytes(value, LABEL_VALUE_MAX) else ()
+    too_long = (_max_bytes_error(LABEL_VALUE_MAX),) if exceeds_utf8_byte_limit(value, LABEL_VALUE_MAX) else ()
     return too_long if _VALUE_RE.fullmatch(value) else (*too_long, _VALUE_COMPLAINT)
 
 
@@ -290,7 +290,7 @@ check_group_id = check_user_id
 def check_port_name(value: str) -> Complaints:
     """Validates an IANA service name (RFC 6335): at most 15 characters from `a-z0-9-`, including a letter."""
     complaints: list[str] = []
-    if exceeds_bytes(value, PORT_NAME_MAX):
+    if exceeds_utf8_byte_limit(value, PORT_NAME_MAX):
         complaints.append(max_length_error(PORT_NAME_MAX))
     if not _PORT_NAME_RE.fullmatch(value):
         complaints.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")

@@ -14,7 +14,7 @@ from decimal import Decimal
 from enum import Enum
 from typing import Final, Self, cast
 
-from kube.apimachinery.scalar import PlainStrMeta
+from kube.apimachinery.scalar import TypingOnlyStrMetaclass
 from kube.base.cache import memoize
 
 NANO: Final = 10**9
@@ -59,7 +59,7 @@ written instead of in canonical form.
 """
 
 
-class Quantity(str, metaclass=PlainStrMeta):
+class Quantity(str, metaclass=TypingOnlyStrMetaclass):
     """A quantity in canonical form: `Quantity("0.5") == "500m"`. Equal strings are shared through a cache.
 
     Raises QuantityError for an invalid value.
@@ -86,11 +86,11 @@ def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()
     nano, style = _parse_nano_and_format(written)
-    result = written if _keeps_original_spelling(written) else format_quantity(nano, style)
+    result = written if _is_serialized_as_written(written) else format_quantity(nano, style)
     return text if result == text else canonicalize_quantity(result)
 
 
-def _keeps_original_spelling(text: str) -> bool:
+def _is_serialized_as_written(text: str) -> bool:
     """Returns whether upstream keeps the quantity as written, including its sign and leading zeros."""
     _, whole, fraction, suffix = cast("re.Match[str]", _QUANTITY_PARTS_RE.fullmatch(text)).groups(default="")
     digits = (whole.lstrip("0") or "0") + fraction
@@ -220,7 +220,7 @@ def compare_quantities(left: Quantity, right: Quantity) -> int:
     return (a > b) - (a < b)
 
 
-def _result_suffix_format(left: Quantity, right: Quantity) -> QuantityFormat:
+def _format_for_arithmetic_result(left: Quantity, right: Quantity) -> QuantityFormat:
     return quantity_format(right if is_zero(left) else left)
 
 
@@ -228,12 +228,12 @@ def add(left: Quantity, right: Quantity) -> Quantity:
     """Returns the sum, with the same suffix style (binary or decimal) as `left`. If `left` is zero, the style
     of `right` is used.
     """
-    return from_nano(parse_quantity(left) + parse_quantity(right), _result_suffix_format(left, right))
+    return from_nano(parse_quantity(left) + parse_quantity(right), _format_for_arithmetic_result(left, right))
 
 
 def sub(left: Quantity, right: Quantity) -> Quantity:
     """Returns the difference, in the suffix style of `left`, or of `right` if `left` is zero."""
-    return from_nano(parse_quantity(left) - parse_quantity(right), _result_suffix_format(left, right))
+    return from_nano(parse_quantity(left) - parse_quantity(right), _format_for_arithmetic_result(left, right))
 
 
 def from_nano(nano: int, style: QuantityFormat = QuantityFormat.DECIMAL_SI) -> Quantity:

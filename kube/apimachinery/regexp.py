@@ -13,11 +13,11 @@ from weakref import WeakValueDictionary
 from kube.apimachinery import regexp_interpreter as interpreter
 from kube.apimachinery.regexp_classes import (
     REPETITION,
-    TooLargeError,
+    PatternTooLargeError,
     UnicodeClassPartition,
     reduce_pattern_alphabet,
     tokenize_pattern,
-    translate_class_names,
+    translate_unicode_classes_to_re2,
 )
 from kube.base.cache import memoize
 from kube.base.cost import LOOP_BUDGET, charge_loop_work_budget
@@ -96,13 +96,13 @@ class Regexp:
         """
         if self._alphabet is not None and not text.isascii():
             charge_loop_work_budget(5 * len(text))
-            text = self._alphabet.reduce_string(text)
+            text = self._alphabet.map_chars_to_representatives(text)
         return text.encode()
 
 
 class _InterpretedRegexp(Regexp):
     def __init__(self, pattern: str) -> None:
-        """Raises RegexpError and TooLargeError."""
+        """Raises RegexpError and PatternTooLargeError."""
         parts = list(tokenize_pattern(pattern))
         _check_pattern_syntax(parts)
         self._program, self._alphabet = interpreter.compile_tokens(parts), None
@@ -120,7 +120,7 @@ class _InterpretedRegexp(Regexp):
 @memoize(512, 512 * _MEMORY_LIMITS[0], lambda program: program.options.max_mem)
 def _compile_token(step: str) -> Any:
     flags, _, token = step.partition(":")
-    return _compile_re2_program(translate_class_names(token, flags, _compile_char_class))
+    return _compile_re2_program(translate_unicode_classes_to_re2(token, flags, _compile_char_class))
 
 
 @memoize(64)
@@ -134,7 +134,9 @@ def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
-    for pattern in chain([rest], (translate_class_names(*key, _compile_char_class) for key in classes)):
+    for pattern in chain(
+        [rest], (translate_unicode_classes_to_re2(*key, _compile_char_class) for key in classes)
+    ):
         try:
             _compile_re2_program(f"(?:{pattern}")
         except RegexpError as error:
@@ -167,11 +169,11 @@ def _compile(text: str) -> Regexp:
         pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize_pattern(text))
     try:
         if len(text) + sum(map(int, _REPEAT_COUNT_RE.findall(text))) <= _MAX_LENGTH:
-            with suppress(TooLargeError):
+            with suppress(PatternTooLargeError):
                 return _compile_with_re2(pattern)
         charge_loop_work_budget(LOOP_BUDGET)
         return _InterpretedRegexp(pattern)
-    except TooLargeError:
+    except PatternTooLargeError:
         raise RegexpError("expression too large", text) from None
     except RegexpError as error:  # quote the user's pattern in the error, not the rewritten one
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
@@ -210,7 +212,7 @@ def _separate_adjacent_repetitions(pattern: str) -> str:
 
 
 def _compile_re2_program(pattern: str) -> Any:
-    """Compiles the pattern with RE2. Raises RegexpError or TooLargeError."""
+    """Compiles the pattern with RE2. Raises RegexpError or PatternTooLargeError."""
     import re2  # noqa: PLC0415  # 2 MB, which most clusters don't need
 
     for max_bytes in _MEMORY_LIMITS:
@@ -228,4 +230,4 @@ def _compile_re2_program(pattern: str) -> Any:
         if not problem.startswith("pattern too large"):
             raise RegexpError(_GO_ERROR_MESSAGES.get(problem, problem), where)
         charge_loop_work_budget(LOOP_BUDGET)
-    raise TooLargeError
+    raise PatternTooLargeError

@@ -64,7 +64,7 @@ _RE2_CLASS_REPLACEMENTS: Final = {
 }
 
 
-class TooLargeError(Exception):
+class PatternTooLargeError(Exception):
     """Raised if compiling the pattern would take too much time or memory."""
 
 
@@ -88,7 +88,7 @@ class UnicodeClassPartition:
             self._stand_ins.append(chr(start if is_alone else firsts.setdefault(inside, start)))
         self._letters = (*range(0x80), *firsts.values())
 
-    def reduce_string(self, text: str) -> str:
+    def map_chars_to_representatives(self, text: str) -> str:
         """Replaces each non-ASCII character with the representative of its group."""
         return _NON_ASCII.sub(self._representative_for, text)
 
@@ -124,7 +124,7 @@ def tokenize_pattern(pattern: str) -> Iterator[tuple[str, str]]:
 
 
 def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str, UnicodeClassPartition]:
-    """Rewrites the pattern to use a smaller alphabet. Raises TooLargeError. Errors from ``compile_class`` are
+    """Rewrites the pattern to use a smaller alphabet. Raises PatternTooLargeError. Errors from ``compile_class`` are
     passed on.
     """
     counts = Counter(
@@ -133,19 +133,19 @@ def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str,
         if _UNICODE_SENSITIVE_TOKEN.search(key[0]) and key[0][0] != "("
     )
     if len(counts) > MAX_CLASSES:
-        raise TooLargeError
+        raise PatternTooLargeError
     classes = {
-        key: _matching_code_points(translate_class_names(*key, compile_class), compile_class)
+        key: _matching_code_points(translate_unicode_classes_to_re2(*key, compile_class), compile_class)
         for key in counts
     }
     alphabet = UnicodeClassPartition(tuple(classes.values()))
     written = {key: alphabet.format_character_class(bounds) for key, bounds in classes.items()}
     if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_REWRITTEN_PATTERN_LENGTH:
-        raise TooLargeError
+        raise PatternTooLargeError
     return "".join(written.get(key, key[0]) for key in tokenize_pattern(pattern)), alphabet
 
 
-def translate_class_names(token: str, flags: str, compile_class: _Compile) -> str:
+def translate_unicode_classes_to_re2(token: str, flags: str, compile_class: _Compile) -> str:
     """Returns a standalone pattern for one token, with Go's Unicode class names translated for RE2."""
     flags = f"(?{flags})" if flags else ""
     seen: set[tuple[str, bool]] = set()

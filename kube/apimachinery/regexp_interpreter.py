@@ -8,7 +8,7 @@ matches each individual character, class and anchor.
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from kube.apimachinery.regexp_classes import REPETITION, TooLargeError
+from kube.apimachinery.regexp_classes import REPETITION, PatternTooLargeError
 
 _QUANTIFIER_BOUNDS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
 _MAX_SIZE: Final = (128 << 20) // 40
@@ -44,7 +44,7 @@ Program = list[str | int | tuple[int, int] | _RepetitionInstruction | None]
 
 
 def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
-    """Compiles the (token, flags) pairs of a valid pattern into a program. Raises TooLargeError."""
+    """Compiles the (token, flags) pairs of a valid pattern into a program. Raises PatternTooLargeError."""
     program: Program = []
     groups: list[list[int]] = [[0]]  # for each open group, the start index of each alternative
     last, is_repeated = 0, False
@@ -80,7 +80,7 @@ def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
 
 
 def _enforce_compiled_size_limit(program: Program) -> None:
-    """Raises TooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a search."""
+    """Raises PatternTooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a search."""
     size, times = 0, [1]
     for step in program:
         if isinstance(step, _RepetitionInstruction):
@@ -91,7 +91,7 @@ def _enforce_compiled_size_limit(program: Program) -> None:
         elif isinstance(step, str | tuple):
             size += times[-1]
         if size > _MAX_SIZE or len(times) > _MAX_DEPTH:
-            raise TooLargeError
+            raise PatternTooLargeError
 
 
 def find_match_spans(
@@ -135,12 +135,12 @@ def _find_first_match_span(
             else:
                 stack += [
                     (here + by, then, start)
-                    for by, then in reversed(_list_successor_jumps(program, here, counters))
+                    for by, then in reversed(_possible_next_instructions(program, here, counters))
                 ]
     return found
 
 
-def _list_successor_jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
+def _possible_next_instructions(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
     """Returns the (jump offset, counters) pairs that can follow an instruction, in order of preference."""
     step: Any = program[here]
     if step is None:

@@ -7,7 +7,7 @@ run time, their values are ordinary strings in canonical form.
 from __future__ import annotations
 
 
-class PlainStrMeta(type):
+class TypingOnlyStrMetaclass(type):
     """A metaclass for `str` subclasses that exist only for type checking. Their values are plain strings."""
 
     def __instancecheck__(cls, instance: object) -> bool:

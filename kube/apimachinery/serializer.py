@@ -150,7 +150,9 @@ def decode_strict(
 def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> DecodeResult[Any]:
     """Decodes the object as Go would, reporting unknown and duplicate fields. Raises DecodeError."""
     try:
-        found = _normalized_body_decoder(kind).decode(encode(exact_decoder.normalize_body(kind, data, walk)))
+        found = _normalized_body_decoder(kind).decode(
+            encode(exact_decoder.parse_body_with_go_rules(kind, data, walk))
+        )
     except RecursionError:
         raise DecodeError(jsontext.MAX_DEPTH_EXCEEDED) from None
     except BadValueError as error:

@@ -11,7 +11,7 @@ from math import inf
 from typing import Final, Self, cast
 
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.scalar import PlainStrMeta
+from kube.apimachinery.scalar import TypingOnlyStrMetaclass
 from kube.base.cache import memoize
 
 _RFC3339: Final = "2006-01-02T15:04:05Z07:00"
@@ -59,7 +59,7 @@ ZERO_TIME: Final = cast("Time", _ZeroTime(min(_ZERO_TIMES)))
 """The value of a field that is explicitly set to the zero time. It is falsy but not None, and is encoded as null."""
 
 
-class Time(str, metaclass=PlainStrMeta):
+class Time(str, metaclass=TypingOnlyStrMetaclass):
     """An RFC 3339 timestamp in UTC with whole seconds: `2026-01-31T23:59:59Z`. Fractions are truncated, and
     offsets converted to UTC.
     """
@@ -70,7 +70,7 @@ class Time(str, metaclass=PlainStrMeta):
         return cast("Self", canonical_time(value))
 
 
-class MicroTime(str, metaclass=PlainStrMeta):
+class MicroTime(str, metaclass=TypingOnlyStrMetaclass):
     """An RFC 3339 timestamp in UTC with exactly six fractional digits: `2026-01-31T23:59:59.000000Z`."""
 
     __slots__ = ()
@@ -79,7 +79,7 @@ class MicroTime(str, metaclass=PlainStrMeta):
         return cast("Self", canonical_micro_time(value))
 
 
-class Duration(str, metaclass=PlainStrMeta):
+class Duration(str, metaclass=TypingOnlyStrMetaclass):
     """A duration in Go's format: `1h30m0s`, `1.5s`, `250ms`, `0s`."""
 
     __slots__ = ()
@@ -221,7 +221,7 @@ def time_from_unix_seconds(seconds: float) -> Time:
     return _from_whole_seconds(int(seconds // 1))
 
 
-def micro_from_seconds(seconds: float) -> MicroTime:
+def micro_time_from_unix_seconds(seconds: float) -> MicroTime:
     """Converts a Unix timestamp to a MicroTime, clamped to the years 0001 to 9999."""
     whole, micros = divmod(round(seconds * 1e6), 1_000_000)
     # Add a million and drop the leading 1 to get six digits. This is faster than a format specifier.

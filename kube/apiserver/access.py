@@ -17,7 +17,7 @@ from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, Authent
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator
-from kube.apiserver.authentication.options import AuthenticationOptions, check_authentication_gates
+from kube.apiserver.authentication.options import AuthenticationOptions, require_authn_feature_gates
 from kube.apiserver.authentication.request_header import ProxyAuthenticator
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
@@ -72,7 +72,7 @@ class AuthnAuthzStack:
     ) -> None:
         authentication, authorization = options.authentication, options.authorization
         self._features = features = options.features
-        check_authentication_gates(authentication, features)
+        require_authn_feature_gates(authentication, features)
         self._client = client
         self._clock = clock
         self._metrics = metrics
@@ -146,7 +146,7 @@ class AuthnAuthzStack:
         if found.anonymous != self._authentication.configuration.anonymous:
             raise ConfigurationError("anonymous: Forbidden: changed from initial configuration file")
         reloaded = replace(self._authentication, configuration=found)
-        check_authentication_gates(reloaded, self._features)
+        require_authn_feature_gates(reloaded, self._features)
         self._authentication = reloaded
         self._bearer.tokens = (
             *self._local_authenticators,
@@ -223,13 +223,13 @@ class AuthnAuthzStack:
 
     async def _find_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns an object, or None. The store is only queried on a cache miss."""
-        return await self._get_resource_lookup(plural).get_cached_or_live(namespace, name)
+        return await self._get_cached_object_reader(plural).get_cached_or_live(namespace, name)
 
     async def _find_cached_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns a core object from the cache only, so a newly created object may be missed."""
-        return await self._get_resource_lookup(plural).get(namespace, name)
+        return await self._get_cached_object_reader(plural).get(namespace, name)
 
-    def _get_resource_lookup(self, plural: str) -> CachedObjectReader:
+    def _get_cached_object_reader(self, plural: str) -> CachedObjectReader:
         if plural not in self._lookups:
             group = "admissionregistration.k8s.io" if plural.endswith("webhookconfigurations") else ""
             self._lookups[plural] = CachedObjectReader(self._stores[group, plural])

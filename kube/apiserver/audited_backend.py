@@ -46,7 +46,7 @@ class AuditedBackend:
         if record is None:
             return await self._backend.call(request, user, warnings, manager)
         _record_request_body(record, request)
-        with self._audit_annotations_and_errors(record) as observation:
+        with self._capture_outcome_in_audit_record(record) as observation:
             result = await self._backend.call(request, user, warnings, manager, observation=observation)
             document = await encode_for_audit(record, result, request.resource)
         self._auditor.log_response(record, success_status_code(result), document)
@@ -57,7 +57,7 @@ class AuditedBackend:
         if record is None:
             return await self._backend.watch(request, user, sink)
         watch = ConvertingWatch(sink, None)
-        with self._audit_annotations_and_errors(record) as observation:
+        with self._capture_outcome_in_audit_record(record) as observation:
             handle = await self._backend.watch(request, user, watch, observation=observation)
         self._auditor.log_response_started(record, 200)
         watch.attach_watch_handle(handle, partial(self._auditor.log_response_complete, record))
@@ -67,7 +67,7 @@ class AuditedBackend:
         record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.connect(request, user, path)
-        with self._audit_annotations_and_errors(record) as observation:
+        with self._capture_outcome_in_audit_record(record) as observation:
             stream = await self._backend.connect(request, user, path, observation=observation)
         self._auditor.log_response(record, 200)
         return stream
@@ -94,7 +94,7 @@ class AuditedBackend:
         return record
 
     @contextmanager
-    def _audit_annotations_and_errors(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
+    def _capture_outcome_in_audit_record(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
         """Collects admission annotations in the audit record, and logs any exception as the response."""
         try:
             yield RequestTelemetry(record.annotations)

@@ -17,7 +17,7 @@ from kube.api.discovery import DiscoveryDocuments
 from kube.api.releases.features import LATEST
 from kube.api.resources import POD_GROUPS
 from kube.api.resources.extension import METRICS, RESOURCE_LIST, RESOURCE_METRICS
-from kube.api.resources.table import make_is_resource_served_check as served_paths
+from kube.api.resources.table import make_served_resource_predicate as served_paths
 from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver import server, server_metrics
@@ -26,9 +26,9 @@ from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.dynamic import AdmissionDependencies, build_dynamic_admission_plugins
 from kube.apiserver.admission.plugins.chain import build_optional_admission_plugins, default_chain
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.plugins.simulated_tests import SimulatedHelmTestWarner
+from kube.apiserver.admission.plugins.simulated_tests import HelmTestSimulationWarningPlugin
 from kube.apiserver.aggregator.controller import Aggregator
-from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionServerRestHandler
+from kube.apiserver.aggregator.rest import DiscoveryRestHandler, ExtensionServerRestHandler
 from kube.apiserver.apiextensions.controller import CrdController
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
@@ -49,7 +49,7 @@ from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
 from kube.apiserver.endpoints.paths import LazyDocumentHandler, NonResourcePathHandler, StaticDocumentHandler
-from kube.apiserver.endpoints.pods.connections import ConnectionHandler
+from kube.apiserver.endpoints.pods.connections import PodConnectHandler
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet, null_kubelet_finder
 from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.endpoints.zpages import ZPages
@@ -219,12 +219,12 @@ class ApiServerInstance:
             self.local = traces.TracedBackend(self.local, causes.tracer)
         client = TypedClient(self.transport(loopback_user()), resources=self.table)
         self.access.attach_stores(self.stores, client)
-        # ``add_default_object`` is faster than a normal create, but bypasses the audit log. Use it only if
+        # ``store_bootstrap_object`` is faster than a normal create, but bypasses the audit log. Use it only if
         # auditing is off.
         add: Add = client.create
         if self._auditor is None:
             add = partial(
-                self.backend.add_default_object,
+                self.backend.store_bootstrap_object,
                 user=loopback_user(),
                 field_manager=field_manager_for_user(loopback_user()),
             )
@@ -242,7 +242,7 @@ class ApiServerInstance:
         metrics_rest = ExtensionServerRestHandler(self._aggregator.get_extension_server)
         for resource in METRICS:
             self.registry.install(ResourceHandlers(resource=resource, rest=metrics_rest))
-        self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
+        self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRestHandler(self.table)))
         self._follower = PolicyWatcher(self.access.policy, self.transport(loopback_user()), stored, clock)
         self._requests = RequestMetrics(metrics)
         self._causes = causes
@@ -286,7 +286,7 @@ class ApiServerInstance:
         )
         optional = build_optional_admission_plugins(self.options.enabled_plugins, self.table, self.authorizer)
         if self.options.unscripted is not None:
-            optional += (SimulatedHelmTestWarner(self.stores, self.options.unscripted),)
+            optional += (HelmTestSimulationWarningPlugin(self.stores, self.options.unscripted),)
         return default_chain(
             self.stores,
             self.authorizer,
@@ -404,7 +404,7 @@ class ApiServerInstance:
             self._http = self._create_http_server()
             await self._http.start()
             self._serve_on_listening_sockets(self.options.entrance)
-        objects, hooks = self._create_system_objects(), self.hooks
+        objects, hooks = self._create_system_object_reconciler(), self.hooks
         self._objects = objects
         await hooks.run(PostStartHook.NAMESPACES, self._bootstrap.ensure_namespaces)
         await hooks.run(PostStartHook.PRIORITY_CLASSES, self._bootstrap.ensure_priority_classes)
@@ -465,7 +465,7 @@ class ApiServerInstance:
         if interceptor is not None:
             test_bench.append(interceptor.filter)
         if self._routes:
-            test_bench.append(partial(bench_routes.filter_testbench_requests, self._routes, self.authorizer))
+            test_bench.append(partial(bench_routes.serve_testbench_routes, self._routes, self.authorizer))
         chain = FilterChain(
             authenticator=self.access.authenticator,
             authorizer=self.authorizer,
@@ -475,7 +475,7 @@ class ApiServerInstance:
                 backend,
                 BodyReader(self.table, options.features),
                 self._clock,
-                ConnectionHandler(
+                PodConnectHandler(
                     backend, self._find_kubelet, self.outgoing.pod_ports, lambda: self.outgoing.kubelets
                 ),
                 self.metrics,
@@ -539,7 +539,7 @@ class ApiServerInstance:
         documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
-    def _create_system_objects(self) -> SystemObjectReconciler:
+    def _create_system_object_reconciler(self) -> SystemObjectReconciler:
         options, listens = self.options, self.options.listen
         address = ApiServerAddress(port=self.port, ip=advertised_address(options.host)) if listens else None
         if options.entrance is not None:

@@ -205,7 +205,7 @@ class InterceptedBackend:
     async def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
     ) -> Result:
-        call, interceptor = self._create_call(request, user, more), self._interceptor
+        call, interceptor = self._build_intercepted_call(request, user, more), self._interceptor
         if interceptor.faults is not None:
             send = partial(self._call_backend, call, request, user, warnings, manager, **more)
             return await self._run_with_faults(call, send, None)
@@ -243,7 +243,7 @@ class InterceptedBackend:
                 )
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
-        call, watches = self._create_call(request, user, more), self._interceptor.watches
+        call, watches = self._build_intercepted_call(request, user, more), self._interceptor.watches
         watch = InterceptedWatch(call, sink, watches)
 
         async def start_watch() -> WatchHandle:
@@ -261,9 +261,11 @@ class InterceptedBackend:
 
     async def connect(self, request: Request, user: UserInfo, path: str = "", **more: Any) -> Any:
         send = partial(self._backend.connect, request, user, path, **more)
-        return await self._run_with_faults(self._create_call(request, user, more), send, None)
+        return await self._run_with_faults(self._build_intercepted_call(request, user, more), send, None)
 
-    def _create_call(self, request: Request, user: UserInfo, more: dict[str, Any]) -> InterceptedCall:
+    def _build_intercepted_call(
+        self, request: Request, user: UserInfo, more: dict[str, Any]
+    ) -> InterceptedCall:
         observation = more.get("observation")
         if observation is None:
             return InterceptedCall(request, user.username, self._agent)

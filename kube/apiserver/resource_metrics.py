@@ -90,7 +90,7 @@ class ResourceUsageSample(Struct, frozen=True):
 _DECODER: Final = msgspec.json.Decoder(KubeletStatsSummary)
 
 
-def to_measurement(consumer: _UsageStats) -> ResourceUsageSample | None:
+def usage_sample_from_stats(consumer: _UsageStats) -> ResourceUsageSample | None:
     """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
     A container's first stats have a cumulative CPU time but no rate. In that case, the CPU usage is the
@@ -181,7 +181,7 @@ class NodeMetricsRest:
         found = []
         for node in nodes:
             summary = reports.get(node.metadata.name)
-            measurement = None if summary is None else to_measurement(summary.node)
+            measurement = None if summary is None else usage_sample_from_stats(summary.node)
             if measurement is not None:
                 found.append(
                     _metrics_types_module_for_version(ctx).NodeMetrics(
@@ -228,7 +228,7 @@ class PodMetricsRest:
 
 def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context) -> Any:
     """Returns the PodMetrics object, or None if any container has no measurement."""
-    parts = {each.name: to_measurement(each) for each in containers}
+    parts = {each.name: usage_sample_from_stats(each) for each in containers}
     found = {name: part for name, part in parts.items() if part is not None}
     if len(found) < len(parts):
         return None

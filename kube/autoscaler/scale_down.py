@@ -11,7 +11,7 @@ from kube.api.helpers.pods import is_mirror_pod
 from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.apimachinery.labels import labels_match_stored_selector
+from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.apimachinery.meta.accessor import controller_of
 from kube.autoscaler.scale_up import get_resource_amount, pod_age
 from kube.autoscaler.snapshot import Snapshot
@@ -154,5 +154,5 @@ class ScaleDownPlanner:
         return [
             budget
             for budget in self._budgets.objects_in_namespace(pod.metadata.namespace).values()
-            if labels_match_stored_selector(budget.spec.selector, pod.metadata.labels)
+            if matches_if_selector_is_valid(budget.spec.selector, pod.metadata.labels)
         ]

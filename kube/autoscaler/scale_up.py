@@ -66,7 +66,7 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
     """Places pods on existing or starting nodes in the snapshot, and returns the pods that did not fit."""
 
     def sort_key(pod: Pod) -> tuple[int, int]:
-        return -(pod.spec.priority or 0), -_requests_as_memory_equivalent(snapshot.pod_requests(pod))
+        return -(pod.spec.priority or 0), -_combined_cpu_and_memory_cost(snapshot.pod_requests(pod))
 
     return [pod for pod in sorted(pods, key=sort_key) if not await snapshot.schedule(pod)]
 
@@ -120,7 +120,7 @@ def _build_template_node(group: NodeGroup, number: int, zone: str) -> Node:
     return build_template_node(group.config(name, zone, KubeletConfig(node_name=name)))
 
 
-def _requests_as_memory_equivalent(requests: Mapping[str, int]) -> int:
+def _combined_cpu_and_memory_cost(requests: Mapping[str, int]) -> int:
     """Combines CPU and memory requests into one cost, expressed in bytes of memory."""
     return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
 
@@ -135,9 +135,7 @@ _SCORER_BY_EXPANDER: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
     "least-waste": _unused_capacity_fraction,
     "least-nodes": lambda option: len(option.zones),
     "price": lambda option: (
-        len(option.zones)
-        * (option.group.price or 0)
-        / (_requests_as_memory_equivalent(option.requested) or 1)
+        len(option.zones) * (option.group.price or 0) / (_combined_cpu_and_memory_cost(option.requested) or 1)
     ),
     "priority": lambda option: -option.group.priority,
 }

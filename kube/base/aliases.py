@@ -96,7 +96,7 @@ class AliasFinder:
         )
 
 
-def build_legacy_getattr(package: str) -> Callable[[str], Any]:
+def build_moved_module_getattr(package: str) -> Callable[[str], Any]:
     """Returns a ``__getattr__`` for a package whose name used to belong to a module that has moved. Unknown
     attributes are looked up in the moved module.
     """

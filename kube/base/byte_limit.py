@@ -25,7 +25,7 @@ class QueueByteLimitTracker(Generic[T]):
         self._sizes: deque[int] | None = None
         self._bytes = 0
 
-    def add_and_check_exceeded(self, waiting: int, added: Iterable[T]) -> bool:
+    def add_items_and_check_over_limit(self, waiting: int, added: Iterable[T]) -> bool:
         """Records the ``added`` items and returns whether the limit is exceeded. ``waiting`` is the queue
         length before adding them.
         """

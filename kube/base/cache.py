@@ -26,14 +26,14 @@ _MAX_RECENT_CALLS: Final = 4
 _ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
 
 
-def _get_struct_encoded_field_names(part: object) -> object:
+def _get_serialized_field_names(part: object) -> object:
     """Returns a Struct class's field names, so that ``estimate_size_bytes`` counts them. A CRD can make them
     arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 
 
-_encode_for_sizing: Final = msgspec.msgpack.Encoder(enc_hook=_get_struct_encoded_field_names).encode
+_encode_for_sizing: Final = msgspec.msgpack.Encoder(enc_hook=_get_serialized_field_names).encode
 
 
 def estimate_size_bytes(value: object) -> int:

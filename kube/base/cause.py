@@ -119,12 +119,12 @@ class CauseFactory:
         """Creates a child of `parent`, which defaults to the current cause."""
         above = parent if parent is not None else CURRENT.get()
         if above is None:
-            return self.new_root(name)
+            return self.create_root_cause(name)
         if above.depth >= MAX_DEPTH:
             *_, above = above.iter_self_and_ancestors()
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
-    def new_root(self, name: str) -> Cause:
+    def create_root_cause(self, name: str) -> Cause:
         """Starts a new trace chain: returns a ``Cause`` without a parent, for an external request or a
         timer.
         """

@@ -42,8 +42,8 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
         queue = QUEUE.get()
     else:
         QUEUE.set(queue)
-    scheduler = get_loop_scheduler()
-    if not scheduler.try_pass_checkpoint(cost, queue):
+    scheduler = get_checkpoint_scheduler()
+    if not scheduler.may_continue_without_yielding(cost, queue):
         await scheduler.wait_for_time_slice(cost, queue)
 
 
@@ -102,7 +102,7 @@ class CheckpointScheduler:
         """
         self._context = Context()
 
-    def try_pass_checkpoint(self, cost: int, queue: Queue) -> bool:
+    def may_continue_without_yielding(self, cost: int, queue: Queue) -> bool:
         """Returns whether the caller may continue in the current time slice. If not, it must yield to the
         event loop before trying again.
         """
@@ -116,7 +116,7 @@ class CheckpointScheduler:
         return self._try_charge_time_slice(found, cost)
 
     async def wait_for_time_slice(self, cost: int, queue: Queue) -> None:
-        """Waits in line until the queue's time slice has room. Call this after `try_pass_checkpoint` has
+        """Waits in line until the queue's time slice has room. Call this after `may_continue_without_yielding` has
         returned False.
         """
         found, place = self._slices[queue], object()
@@ -155,7 +155,7 @@ freed.
 """
 
 
-def get_loop_scheduler() -> CheckpointScheduler:
+def get_checkpoint_scheduler() -> CheckpointScheduler:
     loop = asyncio.get_running_loop()
     found = _SCHEDULERS.get(id(loop))
     if found is None:

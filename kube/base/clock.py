@@ -149,7 +149,7 @@ class AdvanceableClock:
     @asynccontextmanager
     async def suspend_timers(self) -> AsyncIterator[None]:
         """Suspends all timers, so that the caller can advance the clock. Within the block, timers fire only
-        when `run_due` is called. Only one task can be in the block at a time.
+        when `run_due_timers` is called. Only one task can be in the block at a time.
         """
         async with self._lock:
             for alarm in self._pending:
@@ -169,7 +169,7 @@ class AdvanceableClock:
             heapq.heappop(heap)
         return heap[0][0] - self.monotonic() if heap else math.inf
 
-    def run_due(self) -> None:
+    def run_due_timers(self) -> None:
         """Runs the timers that are due, in deadline order. Call it within `suspend_timers`."""
         heap, now = self._heap, self.monotonic()
         while heap and heap[0][0] <= now:
@@ -246,7 +246,7 @@ class StallTolerantClock:
             self._timer.cancel()
         if self._counting:
             self._counting = False
-            self._accumulate_elapsed()
+            self._add_elapsed_time_without_stalls()
 
     def record_jump(self, seconds: float) -> None:
         """Adds a jump of an `AdvanceableClock` to the counted time, so that the jump is not treated as a
@@ -281,10 +281,10 @@ class StallTolerantClock:
                 return
 
     def _on_tick(self) -> None:
-        self._accumulate_elapsed()
+        self._add_elapsed_time_without_stalls()
         self._timer = asyncio.get_running_loop().call_later(self._limit / 2, self._on_tick)
 
-    def _accumulate_elapsed(self) -> None:
+    def _add_elapsed_time_without_stalls(self) -> None:
         reading = self._read()
         elapsed = reading - self._anchor
         self._anchor = reading
@@ -293,7 +293,7 @@ class StallTolerantClock:
         self._lost += elapsed - counted
 
 
-def get_stopwatch(clock: Clock) -> Callable[[], float]:
+def get_time_function_for_metrics(clock: Clock) -> Callable[[], float]:
     """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
     source = get_underlying_clock(clock)
     return time.perf_counter if isinstance(source, SystemClock | AdvanceableClock) else source.monotonic

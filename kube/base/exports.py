@@ -37,7 +37,7 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
     return get_attribute
 
 
-class HintFinder:
+class ImportSuggestionFinder:
     """A ``sys.meta_path`` finder that suggests the correct module for a wrong import such as ``from kube
     import Pod``.
 

@@ -158,7 +158,9 @@ class _KubeStreamHandler(logging.StreamHandler[IO[str]]):
     """A marker subclass, so that `reset_logging_config` does not remove the application's handlers."""
 
 
-def _add_cause(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+def _add_trace_cause_to_log_event(
+    _: Any, __: str, event: MutableMapping[str, Any]
+) -> MutableMapping[str, Any]:
     cause = CURRENT.get()
     if cause is not None:
         event.setdefault("cause", str(cause))
@@ -185,7 +187,7 @@ def _quote_log_value(value: object) -> str:
     return json.dumps(text, ensure_ascii=False) if not text or any(c in text for c in ' "=\n\r\t') else text
 
 
-_PROCESSORS: Final = (_add_cause, _to_stdlib_logger_arguments)
+_PROCESSORS: Final = (_add_trace_cause_to_log_event, _to_stdlib_logger_arguments)
 
 _CALLER_STACK_LEVEL: Final = 4
 """The number of stack frames between the standard logger and the code that logged the message."""

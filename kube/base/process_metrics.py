@@ -61,10 +61,12 @@ def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
         if wanted and name not in wanted:
             continue
         kind = "counter" if name.endswith("_total") else "gauge"
-        metrics.register_callback(name, _HELP_BY_METRIC[name], _build_unlabeled_reader(read), kind=kind)
+        metrics.register_callback(
+            name, _HELP_BY_METRIC[name], _make_unlabeled_metric_callback(read), kind=kind
+        )
 
 
-def _build_unlabeled_reader(read: Callable[[], float]) -> Callable[[], Reading]:
+def _make_unlabeled_metric_callback(read: Callable[[], float]) -> Callable[[], Reading]:
     return lambda: [((), read())]
 
 

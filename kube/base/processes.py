@@ -11,7 +11,7 @@ from typing import Final
 _PROC: Final = Path("/proc")
 
 
-def process_identity(pid: int | None = None) -> str:
+def unique_process_id(pid: int | None = None) -> str:
     """Returns a host-wide unique ID for a process (default: this one), built from the boot ID, PID namespace,
     PID and start time.
 
@@ -33,10 +33,10 @@ def has_process_exited(mark: str) -> bool | None:
     """Returns whether the process has exited, or None if that is unknown because it ran on another host or in
     another container.
     """
-    parts, own = mark.split(" "), process_identity().split(" ")
+    parts, own = mark.split(" "), unique_process_id().split(" ")
     if len(parts) != 4 or parts[:2] != own[:2]:
         return None
-    return process_identity(int(parts[2])) != mark
+    return unique_process_id(int(parts[2])) != mark
 
 
 def kill_group(pid: int) -> None:

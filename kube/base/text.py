@@ -42,7 +42,7 @@ def decode_and_normalize_text(data: bytes | str) -> str:
 
     A byte order mark is removed from the start of every line, because concatenated files contain several.
     """
-    text = _check_decoded_text(data) if isinstance(data, str) else _decode_text_bytes(data)
+    text = _reject_misdecoded_text(data) if isinstance(data, str) else _decode_text_bytes(data)
     if "\r" in text:
         text = text.replace("\r\n", "\n").replace("\r", "\n")
     return _BOM_AT_LINE_START.sub("", text) if _BOM in text else text
@@ -60,7 +60,7 @@ def decode_csv(data: bytes) -> tuple[str, int]:
         return decode_and_normalize_text(data.decode("cp1252", "replace")), error.line
 
 
-def _check_decoded_text(text: str) -> str:
+def _reject_misdecoded_text(text: str) -> str:
     """Raises EncodingError if the caller decoded the string with the wrong encoding."""
     place = text.find(_UTF8_BOM_AS_CP1252, 0, len(_UTF8_BOM_AS_CP1252))
     if place < 0:

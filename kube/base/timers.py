@@ -31,7 +31,7 @@ class Timer:
         """Cancels the call, unless the timer has already fired."""
         if self.call is not None:
             self.call = None
-            self._timers._record_cancellation()  # noqa: SLF001  # Timer and TimerScheduler are tightly coupled
+            self._timers._count_cancelled_timer()  # noqa: SLF001  # Timer and TimerScheduler are tightly coupled
 
     @property
     def active(self) -> bool:
@@ -131,7 +131,7 @@ class TimerScheduler:
         if self._heap:
             self._sleep_until(self._heap[0][0])
 
-    def _record_cancellation(self) -> None:
+    def _count_cancelled_timer(self) -> None:
         """Counts a cancelled timer, and compacts the heap when there are many."""
         self._dead += 1
         if self._dead > _COMPACT_THRESHOLD and self._dead * 2 > len(self._heap):

@@ -188,7 +188,7 @@ class Checker:
             return most_general_type(previous, current)
         return DYN  # Mixed element types are reported later, by the `validators` module.
 
-    def check_element(self, node: syntax.Node, *, optional: bool) -> Type:
+    def check_collection_element_type(self, node: syntax.Node, *, optional: bool) -> Type:
         """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is unwrapped."""
         found = self.check(node)
         if not optional or found.kind is Kind.DYN:
@@ -201,7 +201,7 @@ class Checker:
     def check_list_literal(self, node: syntax.ListLiteral) -> Type:
         common: Type | None = None
         for index, element in enumerate(node.elements):
-            found = self.check_element(element, optional=index in node.optional)
+            found = self.check_collection_element_type(element, optional=index in node.optional)
             common = self.join_types(common, found)
         return list_of(common or self.new_type_variable())
 
@@ -210,7 +210,7 @@ class Checker:
         values: Type | None = None
         for entry in node.entries:
             keys = self.join_types(keys, self.check(entry.key))
-            found = self.check_element(entry.value, optional=entry.optional)
+            found = self.check_collection_element_type(entry.value, optional=entry.optional)
             values = self.join_types(values, found)
         return map_of(keys or self.new_type_variable(), values or self.new_type_variable())
 
@@ -227,7 +227,7 @@ class Checker:
             assert isinstance(entry.key, syntax.Literal)
             field = found.fields.get(entry.key.value)
             wanted = field.type if field else self.report_error(entry, f"undefined field '{entry.key.value}'")
-            given = self.check_element(entry.value, optional=entry.optional)
+            given = self.check_collection_element_type(entry.value, optional=entry.optional)
             if not self.is_assignable(wanted, given):
                 self.report_error(
                     entry,

@@ -27,7 +27,7 @@ class _KeyValueSizeRanges(NamedTuple):
     values: EstimateRange
 
 
-class _ScopedVariableEstimate(NamedTuple):
+class _VariableSizeEstimate(NamedTuple):
     path: tuple[str, ...]
     size: EstimateRange | None = None
     entries: _KeyValueSizeRanges | None = None
@@ -43,7 +43,7 @@ class CostEstimator:
 
     def __init__(self, root: Type | None) -> None:
         self._root = root
-        self._variables: dict[str, _ScopedVariableEstimate] = {}
+        self._variables: dict[str, _VariableSizeEstimate] = {}
         self._paths: dict[syntax.Node, tuple[str, ...]] = {}
         self._sizes: dict[syntax.Node, EstimateRange] = {}
         self._entries: dict[syntax.Node, _KeyValueSizeRanges] = {}
@@ -100,10 +100,10 @@ class CostEstimator:
         fold = node.fold
         cost = self.estimate_cost(node.over).plus(self.estimate_cost(fold.initial))
         outer = self._variables
-        initial = _ScopedVariableEstimate(
+        initial = _VariableSizeEstimate(
             self._schema_path(fold.initial),
             self._known_size(fold.initial),
-            self._known_entry_sizes(fold.initial),
+            self._known_key_and_value_sizes(fold.initial),
         )
         self._variables = outer | {fold.accumulator: initial}
         if node.macro == "bind":
@@ -122,16 +122,16 @@ class CostEstimator:
             self._sizes[node] = self.estimate_size(fold.initial)
         else:
             self._sizes[node] = rounds
-            if entries := self._known_entry_sizes(fold.step):
+            if entries := self._known_key_and_value_sizes(fold.step):
                 self._entries[node] = entries
         return cost.plus(rounds.times(round_cost))
 
-    def _loop_variables(self, node: syntax.Comprehension) -> dict[str, _ScopedVariableEstimate]:
-        path, entries = self._schema_path(node.over), self._known_entry_sizes(node.over)
+    def _loop_variables(self, node: syntax.Comprehension) -> dict[str, _VariableSizeEstimate]:
+        path, entries = self._schema_path(node.over), self._known_key_and_value_sizes(node.over)
         is_list = (entries.kind if entries else node.over.type.kind) is Kind.LIST
         keys, values = ("@indices", "@items") if is_list else ("@keys", "@values")
-        key = _ScopedVariableEstimate((*path, keys), entries and entries.keys)
-        value = _ScopedVariableEstimate((*path, values), entries and entries.values)
+        key = _VariableSizeEstimate((*path, keys), entries and entries.keys)
+        value = _VariableSizeEstimate((*path, values), entries and entries.values)
         first, second = node.variables
         if second:
             return {first: key, second: value}
@@ -160,7 +160,7 @@ class CostEstimator:
             if result:
                 size = size.union(result) if size else result
             if overload.id in _PATH_STEP_BY_INDEX_OVERLOAD:
-                entries = self._known_entry_sizes(operands[0])
+                entries = self._known_key_and_value_sizes(operands[0])
                 size = entries.values if entries else None
                 self._paths[node] = (
                     *self._schema_path(operands[0]),
@@ -182,7 +182,7 @@ class CostEstimator:
     def _merge_container_element_sizes(
         self, node: syntax.Node, left: syntax.Node, right: syntax.Node
     ) -> None:
-        one, other = self._known_entry_sizes(left), self._known_entry_sizes(right)
+        one, other = self._known_key_and_value_sizes(left), self._known_key_and_value_sizes(right)
         if one and other:
             self._entries[node] = _KeyValueSizeRanges(
                 one.kind, one.keys.union(other.keys), one.values.union(other.values)
@@ -191,7 +191,7 @@ class CostEstimator:
     def _copy_size_info(self, source: syntax.Node, target: syntax.Node) -> None:
         if size := self._known_size(source):
             self._sizes[target] = size
-        if entries := self._known_entry_sizes(source):
+        if entries := self._known_key_and_value_sizes(source):
             self._entries[target] = entries
 
     def _schema_path(self, node: syntax.Node) -> tuple[str, ...]:
@@ -199,7 +199,7 @@ class CostEstimator:
             return variable.path
         return self._paths.get(node, ())
 
-    def _known_entry_sizes(self, node: syntax.Node) -> _KeyValueSizeRanges | None:
+    def _known_key_and_value_sizes(self, node: syntax.Node) -> _KeyValueSizeRanges | None:
         found = self._entries.get(node)
         if (
             found is None

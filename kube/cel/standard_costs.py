@@ -23,7 +23,7 @@ class SizeEstimator(Protocol):
         """Returns the size range of a string, list or map."""
 
 
-def _estimate_to_bytes(sizes: SizeEstimator, text: Node) -> Estimate:
+def _estimate_string_to_bytes_cost(sizes: SizeEstimator, text: Node) -> Estimate:
     size = sizes.estimate_size(text)
     return size.scaled(COST_PER_CHARACTER), EstimateRange(size.least, (size.most * 4) & UNLIMITED)
 
@@ -33,7 +33,7 @@ def _estimate_bytes_to_string_cost(sizes: SizeEstimator, octets: Node) -> Estima
     return size.scaled(COST_PER_CHARACTER), EstimateRange(size.least // 4, size.most)
 
 
-def _estimate_affix_match(sizes: SizeEstimator, _: Node, affix: Node) -> Estimate:
+def _estimate_starts_or_ends_with_cost(sizes: SizeEstimator, _: Node, affix: Node) -> Estimate:
     return sizes.estimate_size(affix).scaled(COST_PER_CHARACTER), None
 
 
@@ -85,13 +85,13 @@ STANDARD_COST_ESTIMATORS: Final[dict[str, "Callable[..., Estimate]"]] = {
     "add_string": _estimate_concatenation,
     "bytes_to_string": _estimate_bytes_to_string_cost,
     "contains_string": _estimate_contains,
-    "ends_with_string": _estimate_affix_match,
+    "ends_with_string": _estimate_starts_or_ends_with_cost,
     "equals": _estimate_equality,
     "in_list": _estimate_in_list,
     "matches_string": estimate_regex_match,
     "not_equals": _estimate_comparison,
-    "starts_with_string": _estimate_affix_match,
-    "string_to_bytes": _estimate_to_bytes,
+    "starts_with_string": _estimate_starts_or_ends_with_cost,
+    "string_to_bytes": _estimate_string_to_bytes_cost,
     **{
         f"{operator}_{kind}": _estimate_comparison
         for operator in ("less", "less_equals", "greater", "greater_equals")

@@ -18,7 +18,7 @@ from kube.cel.types import Kind, Type
 
 
 def validate_literals(tree: Node) -> list[CompileIssue]:
-    return [*_find_invalid_arguments(tree), *_find_mixed_literals(tree)]
+    return [*_find_invalid_arguments(tree), *_find_mixed_type_collections(tree)]
 
 
 def _find_invalid_arguments(node: Node) -> Iterator[CompileIssue]:
@@ -35,18 +35,18 @@ def _find_invalid_arguments(node: Node) -> Iterator[CompileIssue]:
         yield from _find_invalid_arguments(part)
 
 
-def _probe_literal_conversion(node: Call, value: object) -> None:
+def _raise_if_literal_not_convertible(node: Call, value: object) -> None:
     node.overloads[0].implementation(value)
 
 
 _CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
-    "duration": _probe_literal_conversion,
+    "duration": _raise_if_literal_not_convertible,
     "matches": lambda _, pattern: compile_pattern(pattern),
-    "timestamp": _probe_literal_conversion,
+    "timestamp": _raise_if_literal_not_convertible,
 }
 
 
-def _find_mixed_literals(node: Node) -> Iterator[CompileIssue]:
+def _find_mixed_type_collections(node: Node) -> Iterator[CompileIssue]:
     """Finds list and map literals with mixed element types, which are allowed only in `format` arguments."""
     if isinstance(node, Call) and node.function == "format":
         return
@@ -58,7 +58,7 @@ def _find_mixed_literals(node: Node) -> Iterator[CompileIssue]:
         yield from _find_type_mismatches([(entry.key, False) for entry in node.entries])
         yield from _find_type_mismatches([(entry.value, entry.optional) for entry in node.entries])
     for part in child_nodes(node):
-        yield from _find_mixed_literals(part)
+        yield from _find_mixed_type_collections(part)
 
 
 def _find_type_mismatches(elements: list[tuple[Node, bool]]) -> list[CompileIssue]:

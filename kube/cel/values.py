@@ -102,7 +102,7 @@ def type_of(value: Any) -> Type:
     return _MAP if isinstance(value, Mapping) else _LIST
 
 
-class EqualityVisitTracker:
+class ComparedPairsTracker:
     """Tracks the pairs of lists and maps that an equality check has visited, and counts their elements.
 
     Each pair is compared only once. Otherwise, a nested list that contains the same sublist many times could
@@ -115,7 +115,7 @@ class EqualityVisitTracker:
         self.elements = 0
         self.pairs: dict[tuple[int, int], tuple[Any, Any]] = {}
 
-    def was_visited_else_record(self, left: Any, right: Any) -> bool:
+    def check_and_mark_pair_visited(self, left: Any, right: Any) -> bool:
         """Records the pair and returns whether it was already visited. Both values are kept alive so that
         their ids are not reused.
         """
@@ -127,7 +127,7 @@ class EqualityVisitTracker:
         return False
 
 
-def equal(left: Any, right: Any, seen: EqualityVisitTracker | None = None) -> bool:
+def equal(left: Any, right: Any, seen: ComparedPairsTracker | None = None) -> bool:
     """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is false."""
     kind = type(left)
     if left is right:
@@ -137,8 +137,8 @@ def equal(left: Any, right: Any, seen: EqualityVisitTracker | None = None) -> bo
             return bool(left == right)
         if len(left) != len(right):
             return False
-        seen = seen or EqualityVisitTracker()
-        if seen.was_visited_else_record(left, right):
+        seen = seen or ComparedPairsTracker()
+        if seen.check_and_mark_pair_visited(left, right):
             return True
         if kind is list:
             return all(equal(one, other, seen) for one, other in zip(left, right, strict=True))

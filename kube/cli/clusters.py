@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import click
 
-from kube.base.processes import has_process_exited, process_identity
+from kube.base.processes import has_process_exited, unique_process_id
 from kube.base.table import format_table
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option
@@ -53,7 +53,7 @@ class NamedCluster:
         return self.log.parent.expanduser()
 
     @property
-    def is_taken(self) -> bool:
+    def is_name_reserved(self) -> bool:
         return self._lock is not None
 
     def reserve_name(self) -> None:
@@ -61,13 +61,13 @@ class NamedCluster:
         with the owner's PID, if it is taken.
         """
         disk = OsDisk(self.directory)
-        with self._hold_guard_lock():
+        with self._lock_name_reservation():
             disk.lock()
             self._lock = disk
             self.unregister()
 
     @contextlib.contextmanager
-    def _hold_guard_lock(self) -> Iterator[None]:
+    def _lock_name_reservation(self) -> Iterator[None]:
         """Keeps other processes from testing or reserving the cluster name during the block. Raises
         CommandError.
 
@@ -100,7 +100,7 @@ class NamedCluster:
             yield
             return
         new = self.directory / "new"
-        new.write_text(json.dumps({**facts, "process": process_identity()}))
+        new.write_text(json.dumps({**facts, "process": unique_process_id()}))
         new.replace(self.directory / INFO_FILE)  # atomic, so that readers never see a partial file
         try:
             yield
@@ -121,7 +121,7 @@ class NamedCluster:
 
     def is_running(self, facts: Facts) -> bool:
         """Returns whether the process that recorded ``facts`` still holds the name's lock."""
-        with self._hold_guard_lock(), contextlib.closing(OsDisk(self.directory)) as disk:
+        with self._lock_name_reservation(), contextlib.closing(OsDisk(self.directory)) as disk:
             try:
                 disk.lock()
             except DirectoryLockedError as error:
@@ -130,7 +130,7 @@ class NamedCluster:
 
     def unregister_unless_name_reused(self, facts: Facts) -> None:
         """Removes an exited cluster from ``kube list``, unless a new cluster has taken its name."""
-        with self._hold_guard_lock():
+        with self._lock_name_reservation():
             if self.read_info() == facts:
                 self.unregister()
 

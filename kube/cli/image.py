@@ -19,7 +19,12 @@ from kube.api.helpers.images import parse_image_name
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.flags.options import IMAGE_DIR_ENV_VAR, IMAGE_DIRECTORY, output_option, registry_options
+from kube.cli.flags.options import (
+    IMAGE_DIR_ENV_VAR,
+    IMAGE_DIRECTORY,
+    add_image_registry_options,
+    output_option,
+)
 from kube.cri.images.credential_helpers import query_credential_helper
 from kube.cri.images.keyring import KeyringError, credentials_from_config_file, find_credential_helper
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
@@ -57,7 +62,7 @@ def image() -> None:
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A config.json with credentials, as docker login writes it. Its credential helpers are asked too.",
 )
-@registry_options
+@add_image_registry_options
 @image_directory_option
 def pull(
     names: tuple[str, ...],

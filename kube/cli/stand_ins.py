@@ -15,7 +15,7 @@ PYTHON: Final = (sys.executable, "-P", "-m")
 _WRAPPER_SCRIPT_PREFIX: Final = b"#!/bin/sh\nexec "
 
 
-def is_foreign_wrapper_file(path: Path) -> bool:
+def is_existing_non_wrapper_file(path: Path) -> bool:
     """Returns whether ``path`` is an existing file that ``write_wrapper_scripts`` did not write."""
     try:
         with path.open("rb") as file:
@@ -43,7 +43,7 @@ def write_wrapper_scripts(
         # directory.
         choice = sha256(repr(programs).encode()).hexdigest()[:12]
         folder = Path("~/.cache/kube-actors", tool).expanduser() / choice
-    elif taken := [folder / name for name in programs if is_foreign_wrapper_file(folder / name)]:
+    elif taken := [folder / name for name in programs if is_existing_non_wrapper_file(folder / name)]:
         raise CommandError(f"{taken[0]} is another program: remove it, or {remedy}")
     try:
         folder.mkdir(parents=True, exist_ok=True)

@@ -49,7 +49,7 @@ class KubeconfigError(Exception):
         self.path = path
 
 
-class EntryError(KubeconfigError):
+class InvalidKubeconfigEntryError(KubeconfigError):
     """A kubeconfig field is invalid. ``at`` is the tuple (section, entry name, field), or a prefix of it."""
 
     def __init__(self, message: str, path: Path | None = None, *, at: tuple[str, ...] = ()) -> None:
@@ -61,5 +61,5 @@ class ConfigNotFoundError(KubeconfigError):
     """None of the expected files exists."""
 
 
-class ContextNotFoundError(EntryError):
+class ContextNotFoundError(InvalidKubeconfigEntryError):
     """The requested or current context is not in the kubeconfig."""

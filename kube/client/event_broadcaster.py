@@ -27,9 +27,9 @@ from kube.client.events import (
     EVENT_TYPES,
     EventCorrelator,
     EventNameGenerator,
+    build_event_count_patch,
     build_event_template,
     build_object_reference,
-    build_repeat_patch,
     is_repeated_event,
     make_event,
 )
@@ -228,12 +228,12 @@ class EventBroadcaster:
                     if self._ready_writes:
                         self._start_writer_if_needed()
                     if self._held_by_host and self._client_key_for_event_host(write) in self._held_by_host:
-                        self._hold_until_reconnect(write, tries=0)
+                        self._defer_event_until_reconnect(write, tries=0)
                         continue
                     try:
                         await self._write_latest_event(write)
                     except ConnectionFailedError:
-                        self._hold_until_reconnect(write, tries=1)
+                        self._defer_event_until_reconnect(write, tries=1)
                 elif not self._queue:
                     return
         finally:
@@ -266,7 +266,7 @@ class EventBroadcaster:
         host = write.event.source.host
         return host if host in self._clients else ""
 
-    def _hold_until_reconnect(self, write: _PendingWrite, tries: int) -> None:
+    def _defer_event_until_reconnect(self, write: _PendingWrite, tries: int) -> None:
         """Holds back an event until its node can reach the API server again. Events of other nodes are still
         written.
         """
@@ -335,7 +335,7 @@ class EventBroadcaster:
             return await client.patch(
                 Event,
                 metadata.name,
-                build_repeat_patch(event),
+                build_event_count_patch(event),
                 type="strategic",
                 namespace=metadata.namespace,
             )

@@ -119,7 +119,7 @@ def make_event(template: Event, reference: ObjectReference, message: str, *, nam
     """Builds an event in the namespace of its object, or in ``default`` for a cluster-scoped object."""
     metadata = ObjectMeta(name=name, namespace=reference.namespace or "default")
     if template.action:
-        moment = time.micro_from_seconds(now)
+        moment = time.micro_time_from_unix_seconds(now)
         return replace(
             template, metadata=metadata, involved_object=reference, message=message, event_time=moment
         )
@@ -139,7 +139,7 @@ def is_repeated_event(event: Event) -> bool:
     return event.count > 1 or event.series is not None
 
 
-def build_repeat_patch(event: Event) -> dict[str, Any]:
+def build_event_count_patch(event: Event) -> dict[str, Any]:
     """Returns the patch that records another occurrence of a stored event."""
     if (series := event.series) is not None:
         return {"series": {"count": series.count, "lastObservedTime": series.last_observed_time}}
@@ -227,7 +227,7 @@ class _EventHistory(Struct, eq=False, gc=False):
     def add(self, event: Event, now: float) -> Event | None:
         event, key = self._aggregate_similar_events(event, now)
         event = self._count_repeats(event, key)
-        return event if self._try_take_token(now) else None
+        return event if self._try_take_rate_limit_token(now) else None
 
     def _aggregate_similar_events(self, event: Event, now: float) -> tuple[Event, Any]:
         """Returns the event and a key that identical events share. If many similar events had different
@@ -261,7 +261,7 @@ class _EventHistory(Struct, eq=False, gc=False):
         self.seen[key] = _EventSeriesCount(event.metadata.name, since, count)
         return event
 
-    def _try_take_token(self, now: float) -> bool:
+    def _try_take_rate_limit_token(self, now: float) -> bool:
         self.tokens = min(self.tokens + (now - self.at) * SPAM_RATE, SPAM_BURST)
         self.at = now
         if self.tokens < 1:

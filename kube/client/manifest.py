@@ -27,7 +27,7 @@ class _RawList(msgspec.Struct, frozen=True):
     items: tuple[msgspec.Raw, ...] | None = None
 
 
-class WrongFieldError(ValueError):
+class InvalidManifestFieldError(ValueError):
     """A manifest has an invalid field. ``steps`` is the field's path, as keys and indexes."""
 
     def __init__(self, why: str, steps: tuple[str | int, ...]) -> None:
@@ -52,7 +52,7 @@ def parse_manifest_objects(
             except RecursionError:
                 raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
             except ValueError as error:
-                line = document.find_line(error.steps if isinstance(error, WrongFieldError) else ())
+                line = document.find_line(error.steps if isinstance(error, InvalidManifestFieldError) else ())
                 raise bad_request(f"error decoding {source}: line {line}: {error}") from None
     except DocumentError as error:
         raise bad_request(f"error parsing {source}: {error}") from None
@@ -63,7 +63,7 @@ def decode_json_manifest(data: bytes, resources: ResourceTable) -> tuple[Any, ..
     """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is known."""
     try:
         return tuple(_decode_objects(data, resources))
-    except WrongFieldError:
+    except InvalidManifestFieldError:
         raise
     except (msgspec.MsgspecError, ValueError) as error:
         raise ValueError(f"{error}{_suggest_fix(error)}") from None
@@ -112,7 +112,7 @@ def _decode_objects(
             raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     except serializer.DecodeError as error:
         steps = find_error_path(str(error), data, element.objects.type)
-        raise WrongFieldError(f"{error}{_suggest_fix(error)}", steps) from None
+        raise InvalidManifestFieldError(f"{error}{_suggest_fix(error)}", steps) from None
     yield decoded.object
 
 
@@ -139,5 +139,5 @@ def _decode_list_items(
     for index, item in enumerate(items):
         try:
             yield from _decode_objects(bytes(item), resources, element, depth + 1)
-        except WrongFieldError as error:
-            raise WrongFieldError(str(error), ("items", index, *error.steps)) from None
+        except InvalidManifestFieldError as error:
+            raise InvalidManifestFieldError(str(error), ("items", index, *error.steps)) from None

@@ -13,13 +13,13 @@ _CLASS_NAME: Final = re.compile(r"([A-Z][a-z]+)?(V\d+(?:(?:alpha|beta)\d+)?)(\w+
 """Matches model class names such as ``V1Pod``, or ``CoreV1Event`` for a kind that exists in several groups."""
 
 
-def is_client_model(value: object) -> bool:
+def is_kubernetes_client_model(value: object) -> bool:
     return hasattr(type(value), "attribute_map")
 
 
 def to_builtins(value: Any) -> Any:
     """Recursively replaces each model in the value with a dict."""
-    if is_client_model(value):
+    if is_kubernetes_client_model(value):
         fields = ((name, getattr(value, attribute)) for attribute, name in value.attribute_map.items())
         return {name: to_builtins(each) for name, each in fields if each is not None}
     if isinstance(value, datetime):
@@ -33,7 +33,7 @@ def to_manifest(model: Any) -> dict[str, Any]:
     """Converts a top-level model to a dict. Models usually lack ``apiVersion`` and ``kind``, so these are
     derived from the class name.
     """
-    if not is_client_model(model):
+    if not is_kubernetes_client_model(model):
         raise TypeError(f"{type(model).__name__} is not a model of the official client")
     tree: dict[str, Any] = to_builtins(model)
     if parts := _CLASS_NAME.fullmatch(type(model).__name__):

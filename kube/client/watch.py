@@ -130,7 +130,7 @@ class Watch(Generic[T]):
         if self._ended:
             return False
         waiting = len(self._events)
-        if waiting >= self._limit or self._bytes.add_and_check_exceeded(waiting, events):
+        if waiting >= self._limit or self._bytes.add_items_and_check_over_limit(waiting, events):
             self._ended = self._fell_behind = True
             return False
         self._events.extend(events)

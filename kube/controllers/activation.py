@@ -7,7 +7,7 @@ controller that is not listed in this module starts with the cluster.
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kube.api.helpers.csi_migration import migrated_plugin
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.helpers.legacy_tokens import TYPE
 from kube.api.helpers.nodes import TTL_ANNOTATION
 from kube.api.helpers.pods import DISRUPTION_TARGET, has_ephemeral_volume
@@ -57,13 +57,13 @@ def _is_kwok_crd(crd: Any) -> bool:
 
 
 def _has_csi_driver(volume: Any) -> bool:
-    return volume.spec.csi is not None or migrated_plugin(volume.spec) is not None
+    return volume.spec.csi is not None or find_csi_migrated_plugin(volume.spec) is not None
 
 
 def _has_migrated_inline_volume(pod: Any) -> bool:
     """Returns whether the pod has an inline volume of an in-tree plugin that was migrated to CSI."""
     for volume in pod.spec.volumes:  # noqa: SIM110  # `any` takes twice as long, and there are many pods
-        if migrated_plugin(volume) is not None:
+        if find_csi_migrated_plugin(volume) is not None:
             return True
     return False
 
@@ -80,7 +80,7 @@ def _has_resource_claims(pod: Any) -> bool:
     return bool(pod.spec.resource_claims) or pod.status.extended_resource_claim_status is not None
 
 
-def _group_has_resource_claims(group: Any) -> bool:
+def _pod_group_has_resource_claims(group: Any) -> bool:
     return bool(group.spec.resource_claims)
 
 
@@ -134,7 +134,7 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
         _PODS: _has_resource_claims,
     },
     "podgroup-protection": {POD_GROUPS: _always_true},
-    "podgroup-claims": {POD_GROUPS: _group_has_resource_claims},
+    "podgroup-claims": {POD_GROUPS: _pod_group_has_resource_claims},
     "resourceclaim": {_PODS: _has_resource_claims, ("resource.k8s.io", "v1", "resourceclaims"): _always_true},
     "service-cidr": {("networking.k8s.io", "v1", "servicecidrs"): _is_custom_or_terminating_cidr},
     "service": {_SERVICES: lacks_load_balancer},

@@ -19,7 +19,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    make_filtered_own_key_mapper,
+    make_filtered_enqueue_handler,
     own_key,
 )
 
@@ -59,7 +59,7 @@ def _is_bootstrap_token(secret: Secret) -> bool:
     return secret.type == TYPE and secret.metadata.namespace == NAMESPACE
 
 
-_token_key: Final = make_filtered_own_key_mapper(_is_bootstrap_token)
+_token_key: Final = make_filtered_enqueue_handler(_is_bootstrap_token)
 
 
 class TokenCleaner:
@@ -87,11 +87,11 @@ class TokenCleaner:
         return Result()
 
 
-def _keys_for_cluster_info(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
+def _queue_keys_for_cluster_info_change(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
     return (key for key in own_key(old, new) if key == f"{PUBLIC}/{CLUSTER_INFO}")
 
 
-def _cluster_info_key_for_token(old: Secret | None, new: Secret | None) -> Iterable[str]:
+def _queue_keys_for_token_change(old: Secret | None, new: Secret | None) -> Iterable[str]:
     return (f"{PUBLIC}/{CLUSTER_INFO}",) if _token_key(old, new) else ()
 
 
@@ -108,7 +108,10 @@ class BootstrapSigner:
         self._config_maps = environment.listers.lister(ConfigMap)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ConfigMap, _keys_for_cluster_info), Watch(Secret, _cluster_info_key_for_token))
+        return (
+            Watch(ConfigMap, _queue_keys_for_cluster_info_change),
+            Watch(Secret, _queue_keys_for_token_change),
+        )
 
     async def reconcile(self, key: str) -> Result:
         info = self._config_maps.get_by_key(key)

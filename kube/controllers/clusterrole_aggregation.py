@@ -53,12 +53,12 @@ class ClusterRoleAggregationController:
         return (
             Watch(
                 ClusterRole,
-                self._keys_for_role_change,
+                self._queue_keys_for_role_change,
                 indexes={_AGGREGATED_ROLES_INDEX: _index_aggregated_roles},
             ),
         )
 
-    def _keys_for_role_change(self, old: ClusterRole | None, new: ClusterRole | None) -> Iterable[str]:
+    def _queue_keys_for_role_change(self, old: ClusterRole | None, new: ClusterRole | None) -> Iterable[str]:
         if (
             old is not None
             and new is not None

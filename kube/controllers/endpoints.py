@@ -227,10 +227,10 @@ class EndpointController:
         return (
             build_service_watch(own_key),
             build_pod_watch(self._services),
-            Watch(Endpoints, self._keys_for_endpoints),
+            Watch(Endpoints, self._queue_keys_for_endpoints_change),
         )
 
-    def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
+    def _queue_keys_for_endpoints_change(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
         """Enqueues managed Endpoints after any change that this controller did not make. That includes the
         Endpoints found at startup, so those of deleted Services are cleaned up.
         """

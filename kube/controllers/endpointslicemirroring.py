@@ -133,12 +133,12 @@ class EndpointSliceMirroringController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Endpoints, self._keys_for_endpoints),
-            Watch(Service, self._keys_for_service),
+            Watch(Endpoints, self._queue_keys_for_endpoints_change),
+            Watch(Service, self._queue_keys_for_service_change),
             Watch(EndpointSlice, _endpoints_keys, {BY_MIRRORED_ENDPOINTS: _endpoints_keys}),
         )
 
-    def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
+    def _queue_keys_for_endpoints_change(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
         """Enqueues changed Endpoints, unless their Service has a selector. The EndpointSlice controller
         handles such Services.
         """
@@ -146,7 +146,7 @@ class EndpointSliceMirroringController:
         service = self._services.get_by_key(key)
         return () if service is not None and service.spec.selector else (key,)
 
-    def _keys_for_service(self, old: Service | None, new: Service | None) -> Iterable[str]:
+    def _queue_keys_for_service_change(self, old: Service | None, new: Service | None) -> Iterable[str]:
         return own_key(old, new) if any(each and not each.spec.selector for each in (old, new)) else ()
 
     async def reconcile(self, key: str) -> Result:

@@ -29,7 +29,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    make_filtered_own_key_mapper,
+    make_filtered_enqueue_handler,
 )
 from kube.controllers.serviceaccount_token import ACCOUNT_UID
 
@@ -83,7 +83,7 @@ class LegacyServiceAccountTokenCleaner:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Secret, make_filtered_own_key_mapper(lambda secret: secret.type == TYPE)),
+            Watch(Secret, make_filtered_enqueue_handler(lambda secret: secret.type == TYPE)),
             Watch(ServiceAccount),
             Watch(Pod),
         )

@@ -177,9 +177,9 @@ class NamespaceController:
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, own_key), Watch(Pod, self._keys_for_deleted_pod))
+        return (Watch(Namespace, own_key), Watch(Pod, self._queue_keys_for_deleted_pod))
 
-    def _keys_for_deleted_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_deleted_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Requeues a terminating namespace as soon as one of its pods is deleted, instead of waiting for the
         grace period.
         """

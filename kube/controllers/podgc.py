@@ -92,9 +92,12 @@ class PodGarbageCollector:
         self._meter = ControllerMetrics(environment.metrics, "pod_gc_collector")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._keys_for_node), Watch(Pod, self._queue_keys_for_pod_change, INDEX))
+        return (
+            Watch(Node, self._queue_keys_for_node_change),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEX),
+        )
 
-    def _keys_for_node(self, _old: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, _old: Node | None, new: Node | None) -> Iterable[str]:
         return (GC,) if new is None else ()
 
     def _queue_keys_for_pod_change(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:

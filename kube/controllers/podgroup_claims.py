@@ -7,7 +7,7 @@ Modelled on pkg/controller/resourceclaim, where this is part of the resourceclai
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from kube.api.helpers.device_claims import group_shares_claim, is_pod_group_consumer
+from kube.api.helpers.device_claims import is_claim_shared_by_pod_group, is_pod_group_consumer
 from kube.api.helpers.pods import is_pod_terminal, pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim, ResourceClaimTemplate
@@ -53,7 +53,7 @@ class PodGroupClaims(ResourceClaimController):
                 self._queue_keys_for_claim_change,
                 {BY_OWNER: index_by_owner_uid, _CLAIMS_BY_GROUP_INDEX: _index_by_reserving_group},
             ),
-            Watch(ResourceClaimTemplate, self._group_keys_for_claim_template),
+            Watch(ResourceClaimTemplate, self._queue_keys_for_new_claim_template),
         )
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
@@ -70,7 +70,7 @@ class PodGroupClaims(ResourceClaimController):
             return ()
         return (object_key(old.metadata.namespace, owner.name),)
 
-    def _group_keys_for_claim_template(
+    def _queue_keys_for_new_claim_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -106,7 +106,7 @@ class PodGroupClaims(ResourceClaimController):
             shared = {
                 each.name: names[each.name]
                 for each in pod.spec.resource_claims
-                if each.resource_claim_template_name and group_shares_claim(group, each)
+                if each.resource_claim_template_name and is_claim_shared_by_pod_group(group, each)
             }
             if not shared.items() <= known.items():
                 await self._patch_claim_statuses(pod, shared)

@@ -42,14 +42,17 @@ class PodGroupProtection:
         self._pods = environment.listers.lister(Pod)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PodGroup, self._keys_for_group), Watch(Pod, self._keys_for_pod, _INDEX))
+        return (
+            Watch(PodGroup, self._queue_keys_for_pod_group_change),
+            Watch(Pod, self._queue_keys_for_pod_change, _INDEX),
+        )
 
     @staticmethod
-    def _keys_for_group(old: PodGroup | None, new: PodGroup | None) -> Iterable[str]:
+    def _queue_keys_for_pod_group_change(old: PodGroup | None, new: PodGroup | None) -> Iterable[str]:
         return own_key(old, new) if new is not None and _is_deletion_candidate(new) else ()
 
     @staticmethod
-    def _keys_for_pod(old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the PodGroup of a pod that was deleted or has terminated."""
         before = () if old is None else _index_pod_by_group(old)
         return before if new is None or not _index_pod_by_group(new) else ()

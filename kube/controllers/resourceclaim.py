@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from kube.api.helpers.device_claims import (
     FINALIZER,
     MAX_CONSUMERS,
-    NoClaimError,
+    ResourceClaimUnavailableError,
     consumer_reference,
-    group_shares_claim,
+    is_claim_shared_by_pod_group,
     is_pod_group_consumer,
     is_reserved_for,
-    require_claim_owned_by_user,
+    require_claim_owned_by_consumer,
     resolve_resource_claim_name,
 )
 from kube.api.helpers.pods import is_pod_terminal
@@ -61,7 +61,7 @@ def index_by_owner_uid(claim: ResourceClaim) -> tuple[str, ...]:
     return (owner.uid,) if owner is not None and owner.kind in ("Pod", "PodGroup") else ()
 
 
-def _admin_access_label(claim: ResourceClaim) -> str:
+def _admin_access_metric_label(claim: ResourceClaim) -> str:
     requests = (each.exactly for each in claim.spec.devices.requests)
     return str(any(each is not None and bool(each.admin_access) for each in requests)).lower()
 
@@ -73,7 +73,7 @@ def _metric_labels(claim: ResourceClaim) -> tuple[str, str, str]:
         source = "extended_resource"
     elif annotations.get(POD_CLAIM_NAME_ANNOTATION):
         source = "resource_claim_template"
-    return str(claim.status.allocation is not None).lower(), _admin_access_label(claim), source
+    return str(claim.status.allocation is not None).lower(), _admin_access_metric_label(claim), source
 
 
 def _is_pod_terminal_or_never_runs(pod: Pod) -> bool:
@@ -108,7 +108,7 @@ class ResourceClaimController:
         return (
             Watch(Pod, self._queue_keys_for_pod_change, {**INDEX, BY_TEMPLATE: _index_pod_by_template}),
             Watch(ResourceClaim, self._queue_keys_for_claim_change, {BY_OWNER: index_by_owner_uid}),
-            Watch(ResourceClaimTemplate, self._group_keys_for_claim_template),
+            Watch(ResourceClaimTemplate, self._queue_keys_for_new_claim_template),
         )
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
@@ -129,7 +129,7 @@ class ResourceClaimController:
         ]
         return pods if new is None else [key, *pods]
 
-    def _group_keys_for_claim_template(
+    def _queue_keys_for_new_claim_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -152,7 +152,7 @@ class ResourceClaimController:
         made: dict[str, str] = {}
         group = await self._get_pod_group(pod)
         for each in pod.spec.resource_claims:
-            if group is not None and group_shares_claim(group, each):
+            if group is not None and is_claim_shared_by_pod_group(group, each):
                 continue  # the podgroup-claims controller creates this ResourceClaim
             claim = await self._ensure_claim(pod, each)
             if claim is not None:
@@ -209,11 +209,11 @@ class ResourceClaimController:
         if template_name is None:
             return None
         namespace = pod.metadata.namespace
-        with suppress(NoClaimError):
+        with suppress(ResourceClaimUnavailableError):
             name = resolve_resource_claim_name(pod, each)
             claim = None if name is None else self._claims.get(namespace, name)
             if claim is not None:
-                require_claim_owned_by_user(pod, claim)
+                require_claim_owned_by_consumer(pod, claim)
             if name is None or claim is not None:
                 return None
         for claim in self._claims.by_index(BY_OWNER, pod.metadata.uid):
@@ -227,9 +227,9 @@ class ResourceClaimController:
         try:
             made = await self._client.create(wanted)
         except ApiError:
-            self._meter.inc("creates_total", "failure", _admin_access_label(wanted))
+            self._meter.inc("creates_total", "failure", _admin_access_metric_label(wanted))
             raise
-        self._meter.inc("creates_total", "success", _admin_access_label(wanted))
+        self._meter.inc("creates_total", "success", _admin_access_metric_label(wanted))
         return made
 
     async def _reserve_claims(self, pod: Pod, group: PodGroup | None) -> None:

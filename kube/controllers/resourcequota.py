@@ -20,19 +20,19 @@ from kube.api.helpers.resources import Amounts, add_amounts, to_amounts
 from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
+    extended_resource_claim_pod_name,
     extended_resources_by_class,
-    get_extended_claim_owner_pod_name,
-    is_extended_claim_for_pod,
+    is_pod_extended_resource_claim,
 )
 from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import (
     amounts_to_quantities,
     compute_object_quota_usage,
-    declared_quantities,
     is_resource_claim,
     matching_quota_names,
     pod_usage,
     quota_release_time,
+    spec_quantities_by_quota_name,
 )
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Pod, ResourceQuota, ResourceQuotaStatus
@@ -112,12 +112,12 @@ class ResourceQuotaController:
         if not can_be_limited_by_quota(resource):
             return None
         self._resources[resource.gvr] = resource
-        return Watch(resource.gvr, partial(self._keys_for_object, resource))
+        return Watch(resource.gvr, partial(self._queue_keys_for_object_change, resource))
 
     def forget_kind(self, resource: Resource) -> None:
         self._resources.pop(resource.gvr, None)
 
-    def _keys_for_object(
+    def _queue_keys_for_object_change(
         self, resource: Resource, old: HasMetadata | None, new: HasMetadata | None
     ) -> Iterable[str]:
         """Records the usage that was freed because an object was deleted, shrank or terminated. Returns the
@@ -129,7 +129,7 @@ class ResourceQuotaController:
             return ()
         quotas = self._quotas.list(namespace=old.metadata.namespace)
         for quota in quotas:
-            self._schedule_recount_when_overdue(quota, new)
+            self._recount_when_grace_period_ends(quota, new)
         return [
             meta_namespace_key(quota)
             for quota in quotas
@@ -165,7 +165,7 @@ class ResourceQuotaController:
             return UNKNOWN
         return ExtendedResourceInfo(extended_resources_by_class(self._classes.list()))
 
-    def _schedule_recount_when_overdue(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
+    def _recount_when_grace_period_ends(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
         """Schedules a recount for the end of a terminating pod's grace period, when the pod stops counting
         towards the quota.
         """
@@ -180,7 +180,7 @@ class ResourceQuotaController:
         extended = self._get_extended_resources(resource)
         # A ResourceClaim generated for a pod's extended resources is counted together with that pod. Its own
         # share is unknown here, so recount the quota.
-        if extended.resources and get_extended_claim_owner_pod_name(old):
+        if extended.resources and extended_resource_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
         freed = compute_usage_tracked_by_quota(quota, resource, old, now, extended)
@@ -249,26 +249,26 @@ class ResourceQuotaController:
                 add_amounts(used, dict.fromkeys(names, 0))
                 objects = self._listers.lister(resource.gvr).list(namespace=quota.metadata.namespace)
                 for obj in objects:
-                    self._schedule_recount_when_overdue(quota, obj)
+                    self._recount_when_grace_period_ends(quota, obj)
                     known = (
-                        self._add_owner_pod_extended_usage(obj, objects, extended)
+                        self._with_claim_owner_pod_usage(obj, objects, extended)
                         if extended.resources
                         else extended
                     )
                     more = compute_usage_tracked_by_quota(quota, resource, obj, now, known)
                     add_amounts(used, more)
                     if not more.keys() <= like.keys():
-                        like = {**declared_quantities(obj), **like}
+                        like = {**spec_quantities_by_quota_name(obj), **like}
         return used, like
 
-    def _add_owner_pod_extended_usage(
+    def _with_claim_owner_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
         """Returns ``extended``, the information needed to count extended resources. If the ResourceClaim was
         generated for a pod, the result also holds that pod's usage.
         """
-        name = get_extended_claim_owner_pod_name(claim)
+        name = extended_resource_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None
-        if pod is None or not is_extended_claim_for_pod(claim, pod, claims):
+        if pod is None or not is_pod_extended_resource_claim(claim, pod, claims):
             return extended
         return ExtendedResourceInfo(extended.resources, pod_usage(pod, self._environment.now()))

@@ -33,11 +33,11 @@ def with_root_ca(config_map: ConfigMap, root_ca: str) -> ConfigMap:
     return replace(config_map, metadata=replace(metadata, annotations=annotations), data=data)
 
 
-def _keys_for_namespace(old: Namespace | None, new: Namespace | None) -> Iterable[str]:
+def _queue_keys_for_namespace_change(old: Namespace | None, new: Namespace | None) -> Iterable[str]:
     return own_key(old, new) if new is not None else ()
 
 
-def _keys_for_config_map(old: ConfigMap | None, _new: ConfigMap | None) -> Iterable[str]:
+def _queue_keys_for_config_map_change(old: ConfigMap | None, _new: ConfigMap | None) -> Iterable[str]:
     if old is not None and old.metadata.name == CONFIG_MAP:
         return (old.metadata.namespace,)
     return ()
@@ -58,7 +58,10 @@ class RootCACertificatePublisher:
         self._meter = ControllerMetrics(environment.metrics, "root_ca_cert_publisher")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, _keys_for_namespace), Watch(ConfigMap, _keys_for_config_map))
+        return (
+            Watch(Namespace, _queue_keys_for_namespace_change),
+            Watch(ConfigMap, _queue_keys_for_config_map_change),
+        )
 
     async def reconcile(self, key: str) -> Result:
         since, code = self._monotonic(), 200

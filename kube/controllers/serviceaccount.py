@@ -17,7 +17,9 @@ def is_namespace_unavailable(error: BaseException) -> bool:
     return is_not_found(error) or is_namespace_terminating(error)
 
 
-def _keys_for_service_account(old: ServiceAccount | None, new: ServiceAccount | None) -> Iterable[str]:
+def _queue_keys_for_service_account_change(
+    old: ServiceAccount | None, new: ServiceAccount | None
+) -> Iterable[str]:
     if new is None and old is not None and old.metadata.name == DEFAULT_NAME:
         return (old.metadata.namespace,)
     return ()
@@ -35,7 +37,7 @@ class ServiceAccountController:
         self._accounts = environment.listers.lister(ServiceAccount)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, own_key), Watch(ServiceAccount, _keys_for_service_account))
+        return (Watch(Namespace, own_key), Watch(ServiceAccount, _queue_keys_for_service_account_change))
 
     async def reconcile(self, key: str) -> Result:
         namespace = self._namespaces.get("", key)

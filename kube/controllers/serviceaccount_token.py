@@ -18,7 +18,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    make_filtered_own_key_mapper,
+    make_filtered_enqueue_handler,
 )
 
 ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
@@ -41,7 +41,7 @@ def _index_by_service_account(secret: Secret) -> tuple[str, ...]:
     return (f"{secret.metadata.namespace}/{name}",) if name else ()
 
 
-_own_key: Final = make_filtered_own_key_mapper(_index_by_service_account)
+_own_key: Final = make_filtered_enqueue_handler(_index_by_service_account)
 
 
 class ServiceAccountTokenController:
@@ -67,7 +67,7 @@ class ServiceAccountTokenController:
             Watch(
                 Secret, self._queue_keys_for_secret_change, indexes={_BY_ACCOUNT: _index_by_service_account}
             ),
-            Watch(ServiceAccount, self._keys_for_deleted_account),
+            Watch(ServiceAccount, self._queue_keys_for_deleted_account),
         )
 
     def _queue_keys_for_secret_change(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
@@ -77,7 +77,7 @@ class ServiceAccountTokenController:
             self._deleted_secret_accounts[meta_namespace_key(old)] = account
         return _own_key(old, new)
 
-    def _keys_for_deleted_account(
+    def _queue_keys_for_deleted_account(
         self, old: ServiceAccount | None, new: ServiceAccount | None
     ) -> Iterable[str]:
         if old is None or (new is not None and new.metadata.uid == old.metadata.uid):

@@ -42,15 +42,20 @@ class ServiceCIDRController:
         self._services = environment.listers.lister(Service)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ServiceCIDR, self._keys_for_service_cidr), Watch(Service, self._keys_for_service))
+        return (
+            Watch(ServiceCIDR, self._queue_keys_for_service_cidr_change),
+            Watch(Service, self._queue_keys_for_service_change),
+        )
 
-    def _keys_for_service_cidr(self, old: ServiceCIDR | None, new: ServiceCIDR | None) -> Iterable[str]:
+    def _queue_keys_for_service_cidr_change(
+        self, old: ServiceCIDR | None, new: ServiceCIDR | None
+    ) -> Iterable[str]:
         """Enqueues the changed ServiceCIDR and all terminating ServiceCIDRs. A terminating one can be deleted
         once another covers its addresses.
         """
         return dict.fromkeys((*own_key(old, new), *self._terminating_cidr_names()))
 
-    def _keys_for_service(self, old: Service | None, new: Service | None) -> Iterable[str]:
+    def _queue_keys_for_service_change(self, old: Service | None, new: Service | None) -> Iterable[str]:
         is_free = old is not None and (new is None or new.spec.cluster_ips != old.spec.cluster_ips)
         return self._terminating_cidr_names() if is_free else ()
 

@@ -60,9 +60,9 @@ class StorageVersionMigratorController:
         self._migrations = environment.listers.lister(StorageVersionMigration)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(StorageVersionMigration, self._keys_for_migration),)
+        return (Watch(StorageVersionMigration, self._queue_keys_for_migration_change),)
 
-    def _keys_for_migration(
+    def _queue_keys_for_migration_change(
         self, old: StorageVersionMigration | None, new: StorageVersionMigration | None
     ) -> Iterable[str]:
         changed = new or old

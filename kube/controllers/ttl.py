@@ -40,9 +40,9 @@ class TTLController:
         self._step = 0
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._keys_for_node),)
+        return (Watch(Node, self._queue_keys_for_node_change),)
 
-    def _keys_for_node(self, _: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, _: Node | None, new: Node | None) -> Iterable[str]:
         before, self._step = self._step, select_ttl_boundary_index(self._step, len(self._nodes))
         changed = self._nodes if self._step != before else () if new is None else (new,)
         names = [node.metadata.name for node in changed if not self._has_correct_ttl(node)]

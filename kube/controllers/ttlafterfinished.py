@@ -23,7 +23,7 @@ def get_job_expiry_time(job: Job) -> float | None:
     return to_seconds(condition.last_transition_time) + ttl
 
 
-def _keys_for_expiring_job(old: Job | None, new: Job | None) -> Iterable[str]:
+def _queue_keys_for_expiring_job(old: Job | None, new: Job | None) -> Iterable[str]:
     return own_key(old, new) if new is not None and get_job_expiry_time(new) is not None else ()
 
 
@@ -40,7 +40,7 @@ class TTLAfterFinishedController:
         self._meter = ControllerMetrics(environment.metrics, "ttl_after_finished_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Job, _keys_for_expiring_job),)
+        return (Watch(Job, _queue_keys_for_expiring_job),)
 
     async def reconcile(self, key: str) -> Result:
         job = self._jobs.get_by_key(key)

@@ -28,9 +28,9 @@ class ValidatingAdmissionPolicyStatusController:
         self._crds = environment.listers.lister(CustomResourceDefinition)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ValidatingAdmissionPolicy, self._keys_for_policy),)
+        return (Watch(ValidatingAdmissionPolicy, self._queue_keys_for_policy_change),)
 
-    def _keys_for_policy(
+    def _queue_keys_for_policy_change(
         self, _: ValidatingAdmissionPolicy | None, new: ValidatingAdmissionPolicy | None
     ) -> Iterable[str]:
         return () if new is None or _is_type_checked(new) else (new.metadata.name,)

@@ -82,7 +82,7 @@ _BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
 """Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
 
 
-class MachineError(RuntimeServiceError):
+class NodeCommandError(RuntimeServiceError):
     """A program inside the node's namespaces failed. The message is its last line of output."""
 
 
@@ -134,7 +134,7 @@ class NodeLinuxNamespaces:
         return self.folder.absolute() / INIT_SOCKET_NAME
 
     async def start(self) -> bool:
-        """Creates the node's Linux namespaces. Returns False if they already exist. Raises MachineError if
+        """Creates the node's Linux namespaces. Returns False if they already exist. Raises NodeCommandError if
         this host can't create them.
         """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -144,7 +144,7 @@ class NodeLinuxNamespaces:
             await self.close()  # the previous process was killed during setup
         await self._start_init()
         if not await self._try_connect_to_init_process():
-            raise MachineError("the node's init process has exited")
+            raise NodeCommandError("the node's init process has exited")
         try:
             await self.run(
                 "sh",
@@ -195,7 +195,7 @@ class NodeLinuxNamespaces:
                     stderr=writing,
                 )
             except FileNotFoundError as error:
-                raise MachineError(
+                raise NodeCommandError(
                     f"a node with real containers needs the program {error.filename}"
                 ) from None
             finally:
@@ -206,7 +206,7 @@ class NodeLinuxNamespaces:
                 if line == machine_init.READY:
                     return
                 last = line
-        raise MachineError(last.decode(errors="replace").strip() or "the node's init process has exited")
+        raise NodeCommandError(last.decode(errors="replace").strip() or "the node's init process has exited")
 
     @property
     def root(self) -> Path:
@@ -224,7 +224,7 @@ class NodeLinuxNamespaces:
 
     async def remove_directories(self, *paths: Path) -> None:
         """Removes directories, including files owned by container users, without crossing mount points.
-        Raises MachineError.
+        Raises NodeCommandError.
         """
         await self.run("rm", "-rf", "--one-file-system", "--", *[str(each.absolute()) for each in paths])
 
@@ -234,11 +234,11 @@ class NodeLinuxNamespaces:
         """Starts a program in the machine. ``namespace`` is the path of a pod's network namespace inside the
         machine. ``options`` are passed to ``subprocess.Popen``.
 
-        The program is a process group leader, so ``os.killpg(process.pid, ...)`` works. Raises MachineError
+        The program is a process group leader, so ``os.killpg(process.pid, ...)`` works. Raises NodeCommandError
         if the machine has stopped.
         """
         if not self.is_running:
-            raise MachineError(MACHINE_STOPPED_MESSAGE)
+            raise NodeCommandError(MACHINE_STOPPED_MESSAGE)
         if "env" not in options:
             options["env"] = {**os.environ, "PATH": get_executable_search_path()}
         if cwd != "/":  # use `cd`, as nsenter lacks --wdns before util-linux 2.38
@@ -254,7 +254,7 @@ class NodeLinuxNamespaces:
         )
 
     async def run(self, *command: str, stdin: bytes = b"", **options: Any) -> bytes:
-        """Runs a program in the machine and returns its stdout. Raises MachineError if it fails. Cancellation
+        """Runs a program in the machine and returns its stdout. Raises NodeCommandError if it fails. Cancellation
         kills the program.
 
         ``options`` are passed to ``spawn``.
@@ -277,7 +277,7 @@ class NodeLinuxNamespaces:
             words = [
                 line for line in map(str.strip, lines) if line and not line.startswith(_BOILERPLATE_PREFIXES)
             ]
-            raise MachineError(
+            raise NodeCommandError(
                 words[-1] if words else f"{command[0]} has failed with exit code {process.returncode}"
             )
         return output
@@ -310,7 +310,7 @@ class NodeLinuxNamespaces:
             connection.send(request.encode())
             answer, files, _, _ = socket.recv_fds(connection, 4096, 1)
         if not files:
-            raise MachineError(answer.decode() or "the node's init process has exited")
+            raise NodeCommandError(answer.decode() or "the node's init process has exited")
         given = socket.socket(fileno=files[0])
         given.set_inheritable(False)  # don't leak the socket to child processes
         given.setblocking(False)
@@ -342,7 +342,7 @@ def _close_socket_from_future(opened: "asyncio.Future[socket.socket]") -> None:
         opened.result().close()
 
 
-def remove_machine_cgroups(folder: Path) -> None:
+def remove_leftover_node_cgroups(folder: Path) -> None:
     """Removes the cgroups that a node left behind when its init process was killed. ``folder`` is the node's
     directory.
     """

@@ -56,7 +56,7 @@ def main() -> None:
         _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
         # The sockets stay open during this cleanup, so clients see EOF only once it is complete.
-        _stop_nested_machines()
+        _stop_nested_node_init_processes()
         _kill_all_processes()
         remove_cgroups(cgroup)
         Path(place.name).unlink(missing_ok=True)
@@ -117,7 +117,7 @@ def _enter_network_namespace(namespace: int) -> None:
         raise OSError(number, os.strerror(number))
 
 
-def _stop_nested_machines() -> None:
+def _stop_nested_node_init_processes() -> None:
     """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their cgroups."""
     script = f"\0{__file__}\0".encode()
     inner = []

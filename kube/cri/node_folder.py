@@ -6,8 +6,8 @@ from pathlib import Path
 from tempfile import gettempdir, mkdtemp
 from typing import Final
 
-from kube.base.processes import has_process_exited, process_identity
-from kube.cri.machine import INIT_SOCKET_NAME, remove_machine_cgroups
+from kube.base.processes import has_process_exited, unique_process_id
+from kube.cri.machine import INIT_SOCKET_NAME, remove_leftover_node_cgroups
 
 _PREFIX: Final = "kube-nodes-"
 _OWNER_PROCESS_FILE: Final = "process"
@@ -28,7 +28,7 @@ class NodeDirectoryRoot:
         if root is None:
             _remove_abandoned_dirs()
             root = self._temporary = Path(mkdtemp(prefix=_PREFIX))
-            (root / _OWNER_PROCESS_FILE).write_text(process_identity())
+            (root / _OWNER_PROCESS_FILE).write_text(unique_process_id())
         folder = root / node
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)  # keep pod logs and volumes private
@@ -53,5 +53,5 @@ def _remove_abandoned_dirs() -> None:
                     *folder.glob(f"*/{INIT_SOCKET_NAME}"),
                     *folder.glob(f"*/*/{INIT_SOCKET_NAME}"),
                 ):
-                    remove_machine_cgroups(listener.parent)
+                    remove_leftover_node_cgroups(listener.parent)
                 shutil.rmtree(folder, ignore_errors=True)

@@ -17,7 +17,7 @@ CAN_IDENTIFY_CLIENT: Final = sys.platform != "win32"
 """False on Windows, which can't list the file descriptors of a process."""
 
 
-def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
+def is_connection_from_this_process(client: tuple[str, int], server: tuple[str, int]) -> bool:
     """Returns whether this process has a socket that connects ``client`` to ``server``, which are (IPv4
     address, port) pairs.
     """

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_own_connection
+from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_connection_from_this_process
 
 IDLE_SECONDS: Final = 10.0
 _CHUNK_SIZE: Final = 64 * 1024
@@ -95,7 +95,7 @@ class PodPortRelay:
 
         async def dial_pod_if_own_client() -> Streams:
             # Run the check in a thread, because it scans all of this process's file descriptors.
-            if client is None or not await asyncio.to_thread(is_own_connection, client, server):
+            if client is None or not await asyncio.to_thread(is_connection_from_this_process, client, server):
                 raise PermissionError("the client is another process")
             return await self._dial(target.ip, target.port)
 

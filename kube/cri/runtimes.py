@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from kube.base.extras import build_pip_install_command
 from kube.cri.host import cgroups, programs
 from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
-from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, suggest_running_as_root
+from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, suggest_running_as_root
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 
@@ -44,7 +44,7 @@ class RuntimeCheckResult(NamedTuple):
     """
 
     works: bool
-    finding: HostFinding
+    finding: HostCheckResult
 
 
 def create_node_runtime(name: str, options: NodeRuntimeOptions) -> NodeRuntime:
@@ -80,27 +80,27 @@ async def check_runtime(name: str, folder: Path | None = None) -> RuntimeCheckRe
     files, by default a temporary directory.
     """
     if name == SIMULATED:
-        return RuntimeCheckResult(True, HostFinding("it runs no containers, and needs nothing"))
+        return RuntimeCheckResult(True, HostCheckResult("it runs no containers, and needs nothing"))
     try:
         found = await _run_test_container(name, folder)
     except UnsupportedHostError as error:
         return RuntimeCheckResult(False, error.finding)
     except OSError as error:
-        return RuntimeCheckResult(False, HostFinding(str(error)))
+        return RuntimeCheckResult(False, HostCheckResult(str(error)))
     found += (
         f", cgroup v{2 if cgroups.is_cgroup_v2() else 1}{'' if is_root() else ', no limits without root'}"
     )
     if programs.find_missing_programs("nft"):
         found += "; without nft, pods have no outbound connections, no host ports and no NetworkPolicies"
         return RuntimeCheckResult(True, programs.suggest_package_install(found, "nft"))
-    return RuntimeCheckResult(True, HostFinding(found))
+    return RuntimeCheckResult(True, HostCheckResult(found))
 
 
 async def _run_test_container(name: str, parent: Path | None) -> str:
     """Runs a test container and returns a description of the runtime. Raises UnsupportedHostError or OSError."""
     if not _IS_LINUX:
         raise UnsupportedHostError(
-            HostFinding("real containers need Linux", "Run kube in a virtual machine with Linux")
+            HostCheckResult("real containers need Linux", "Run kube in a virtual machine with Linux")
         )
     if is_root():
         require_cap_sys_admin()
@@ -113,13 +113,13 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
         if error.name != "grpc":
             raise
         raise UnsupportedHostError(
-            HostFinding("Python lacks grpcio", "Install it", build_pip_install_command("grpcio"))
+            HostCheckResult("Python lacks grpcio", "Install it", build_pip_install_command("grpcio"))
         ) from None
     if parent is not None:
         await asyncio.to_thread(parent.mkdir, parents=True, exist_ok=True)
     with (
         TemporaryDirectory(prefix="kube-trial-", dir=parent) as folder,
-        cgroups.restore_controllers_on_exit(),
+        cgroups.restore_cgroup_controllers_on_exit(),
     ):
         try:
             async with asyncio.timeout(_TEST_CONTAINER_TIMEOUT_SECONDS):
@@ -128,7 +128,7 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
             raise
         except TimeoutError:
             raise UnsupportedHostError(
-                HostFinding(f"no container has run within {_TEST_CONTAINER_TIMEOUT_SECONDS:.0f} s")
+                HostCheckResult(f"no container has run within {_TEST_CONTAINER_TIMEOUT_SECONDS:.0f} s")
             ) from None
         except RuntimeServiceError as error:
             raise UnsupportedHostError(diagnose_failure(str(error), Path(folder).parent)) from None

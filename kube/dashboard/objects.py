@@ -70,7 +70,7 @@ def listable_resources(table: ResourceTable) -> list[Resource]:
     return list(found.values())
 
 
-def table_path(resource: Resource) -> str:
+def resource_list_url_path(resource: Resource) -> str:
     if resource.group:
         return f"/apis/{resource.group}/{resource.version}/{resource.plural}"
     return SECRETS_TABLE_PATH if resource.kind == "Secret" else f"/api/{resource.version}/{resource.plural}"
@@ -86,7 +86,9 @@ async def list_kinds(client: TypedClient, namespace: str) -> list[KindSummary]:
         except ApiError:
             count = None
         found.append(
-            KindSummary(each.kind, each.group, table_path(each), each.namespaced, each.is_custom, count)
+            KindSummary(
+                each.kind, each.group, resource_list_url_path(each), each.namespaced, each.is_custom, count
+            )
         )
     return found
 

@@ -64,7 +64,7 @@ _ALLOWED_API_PATHS: Final = re.compile(
 """The API paths that the page may read, in addition to listing any kind except Secrets."""
 
 
-class WhyResponse(msgspec.Struct, frozen=True):
+class PodDiagnosisResponse(msgspec.Struct, frozen=True):
     """The response body of ``/why``."""
 
     pod: PodAnswer | None
@@ -86,7 +86,7 @@ class Dashboard:
         }
         self._files["/"] = self._files["/index.html"]
         self._routes = {
-            "/why": self._handle_why,
+            "/why": self._handle_pod_diagnosis,
             "/kinds": self._handle_list_kinds,
             "/object": self._handle_describe_object,
             objects.SECRETS_TABLE_PATH: self._handle_list_secrets,
@@ -129,7 +129,9 @@ class Dashboard:
             return text_response(401, "Open the link that kube up has printed.\n")
         if request.path in self._routes:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
-        lists = map(objects.table_path, objects.listable_resources(self._cluster.reader.resources))
+        lists = map(
+            objects.resource_list_url_path, objects.listable_resources(self._cluster.reader.resources)
+        )
         if not _ALLOWED_API_PATHS.fullmatch(request.path) and request.path not in lists:
             return text_response(404, "The dashboard does not serve this path.\n")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
@@ -154,7 +156,7 @@ class Dashboard:
         rows = [maker.build_row(objects.mask_annotations(each), None, now) for each in secrets.items]
         return msgspec.structs.replace(maker.build_header(ListMeta()), rows=tuple(rows))
 
-    async def _handle_why(self, query: Query) -> object:
+    async def _handle_pod_diagnosis(self, query: Query) -> object:
         name, namespace = first_query_value(query, "name"), first_query_value(query, "namespace")
         cluster = self._cluster
         response = await why(
@@ -168,4 +170,4 @@ class Dashboard:
         if pod is not None and pod.decision is not None:
             summary = summarize_scheduling_decision(pod.decision)
             pod = msgspec.structs.replace(pod, decision=None)
-        return WhyResponse(pod, response.deleted, summary)
+        return PodDiagnosisResponse(pod, response.deleted, summary)

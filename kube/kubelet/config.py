@@ -167,7 +167,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 yield f"pod_cidr: {error}"
 
 
-class NeverFailingNodeConfig(KubeletConfig, frozen=True, kw_only=True):
+class AlwaysHealthyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
     """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
     changes. If you pass this configuration in a cluster's ``nodes``, the cluster does not monitor that node's
     heartbeats.

@@ -4,12 +4,12 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-from kube.base.wire.pages import HttpPageResponse, Reply, SingleRequestHTTPProtocol
+from kube.base.wire.pages import Reply, SimpleHttpResponse, SingleRequestHTTPProtocol
 from kube.proxy.network import NodeNetworkNamespace
 
 
 async def start_http_server(
-    network: NodeNetworkNamespace, ip: str, port: int, page: Callable[[str], HttpPageResponse]
+    network: NodeNetworkNamespace, ip: str, port: int, page: Callable[[str], SimpleHttpResponse]
 ) -> asyncio.Server:
     """Starts an HTTP server that responds to each request with ``page(path)``. Raises OSError."""
 

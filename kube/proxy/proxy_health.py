@@ -8,10 +8,10 @@ from http import HTTPStatus
 from typing import Any, Final
 
 from kube.api.types.core_v1 import Node
-from kube.apimachinery.time import micro_from_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
+from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
 from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server
 from kube.proxy.proxy_metrics import ProxyMetrics
@@ -22,7 +22,7 @@ STATUS: Final = "127.0.0.1:10249"
 HEALTH_TIMEOUT_SECONDS: Final = 60.0
 """How long a change may stay unsynced before kube-proxy counts as unhealthy."""
 _TO_BE_DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
-_NOT_FOUND: Final = HttpPageResponse(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
+_NOT_FOUND: Final = SimpleHttpResponse(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
 _LOG: Final = get_logger(__name__)
 
 
@@ -86,7 +86,7 @@ class ProxyHealthServer:
         self._waiting_since = None
         self.metrics.record_all_synced()
 
-    def handle_health_request(self, path: str) -> HttpPageResponse:
+    def handle_health_request(self, path: str) -> SimpleHttpResponse:
         if path not in {"/healthz", "/livez"}:
             return _NOT_FOUND
         now, since = self._clock.now(), self._waiting_since
@@ -94,27 +94,27 @@ class ProxyHealthServer:
         is_ok = is_healthy and (path == "/livez" or _is_eligible_for_load_balancer(self.node))
         last = now if is_ok else max(self._updated.values(), default=0.0)
         response: dict[str, Any] = {
-            "lastUpdated": micro_from_seconds(last),
-            "currentTime": micro_from_seconds(now),
+            "lastUpdated": micro_time_from_unix_seconds(last),
+            "currentTime": micro_time_from_unix_seconds(now),
         }
         if path == "/healthz":
             response["nodeEligible"] = _is_eligible_for_load_balancer(self.node)
         response["healthy"] = is_healthy
         response["status"] = {
-            family: {"lastUpdated": micro_from_seconds(updated), "healthy": is_healthy}
+            family: {"lastUpdated": micro_time_from_unix_seconds(updated), "healthy": is_healthy}
             for family, updated in self._updated.items()
         }
         status = HTTPStatus.OK if is_ok else HTTPStatus.SERVICE_UNAVAILABLE
         self.metrics.record_health_response(path, status.value)
-        return HttpPageResponse(status, JSON, json.dumps(response, separators=(",", ":")).encode())
+        return SimpleHttpResponse(status, JSON, json.dumps(response, separators=(",", ":")).encode())
 
-    def _handle_status_request(self, path: str) -> HttpPageResponse:
+    def _handle_status_request(self, path: str) -> SimpleHttpResponse:
         if path == "/metrics":
-            return HttpPageResponse(
+            return SimpleHttpResponse(
                 HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", self.metrics.render().encode()
             )
         texts = {"/proxyMode": self._mode, "/healthz": "ok"}
-        return HttpPageResponse(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
+        return SimpleHttpResponse(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
 
 
 def _is_eligible_for_load_balancer(node: Node | None) -> bool:

@@ -10,7 +10,7 @@ from http import HTTPStatus
 from typing import Final
 
 from kube.base.logging import get_logger
-from kube.base.wire.pages import JSON, HttpPageResponse
+from kube.base.wire.pages import JSON, SimpleHttpResponse
 from kube.proxy.change_tracker import Changes
 from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server
@@ -37,7 +37,7 @@ class _ServiceHealthCheck:
         if self.server is not None:
             self.server.close()
 
-    def build_response(self, *, is_healthy: bool) -> HttpPageResponse:
+    def build_response(self, *, is_healthy: bool) -> SimpleHttpResponse:
         count = len({ip for ips in self.ready.values() for ip in ips})
         body = {
             "service": {"namespace": self.namespace, "name": self.name},
@@ -46,7 +46,7 @@ class _ServiceHealthCheck:
         }
         status = HTTPStatus.OK if count and is_healthy else HTTPStatus.SERVICE_UNAVAILABLE
         weight = ("X-Load-Balancing-Endpoint-Weight", str(count))
-        return HttpPageResponse(status, JSON, json.dumps(body, indent="\t").encode(), (weight,))
+        return SimpleHttpResponse(status, JSON, json.dumps(body, indent="\t").encode(), (weight,))
 
 
 class HealthCheckingProxier:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.api.helpers.services import EXTERNAL_NAME, is_externally_accessible, is_headless, needs_health_check
 from kube.api.types.core_v1 import Service
 from kube.api.types.core_v1 import ServicePort as ApiServicePort
-from kube.api.validation.checks import is_plain_ipv4, parse_cidr, parse_ip
+from kube.api.validation.checks import is_canonical_ipv4, parse_cidr, parse_ip
 from kube.apimachinery.names import check_dns1123_label
 
 IPV4: Final = "IPv4"
@@ -124,7 +124,7 @@ def filter_ips_by_family(addresses: Iterable[str], family: str) -> tuple[str, ..
     """Returns the addresses of the IP family in canonical form, skipping empty and invalid addresses."""
     found = []
     for address in addresses:
-        if is_plain_ipv4(address):
+        if is_canonical_ipv4(address):
             if family == IPV4:
                 found.append(address)
         elif (ip := parse_ip(address)) is not None and f"IPv{ip.version}" == family:

@@ -14,7 +14,7 @@ from kube.scheduler.schedule_one import PlacementResult, RejectionResult, Schedu
 def schedule_with_nominated_pods(
     cycle: SchedulingCycle, nominations: Nominations, pod: Pod
 ) -> PlacementResult | RejectionResult:
-    nominations.apply_nominations_visible_to_pod(pod)
+    nominations.assume_nominations_pod_must_respect(pod)
     nominated = nominations.nominated_node(pod.metadata.uid)
     columns = cycle.cache.columns
     if not _depends_on_other_pods(pod) or not columns.count:
@@ -33,7 +33,7 @@ def schedule_with_nominated_pods(
     if chosen is not None:
         return chosen
     rejections = alone.diagnose().rejections
-    nominations.apply_nominations_visible_to_pod(pod)
+    nominations.assume_nominations_pod_must_respect(pod)
     beside = cycle.evaluate_nodes_for_pod(info)
     if isinstance(beside, RejectionResult):
         return beside

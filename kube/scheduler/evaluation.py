@@ -49,7 +49,7 @@ class NodeFilterScoreResults:
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure
-        self._position = columns.log_position
+        self._position = columns.change_log_position
         self.pod = pod
         self.state = state
         self._only = only
@@ -66,7 +66,7 @@ class NodeFilterScoreResults:
         self._evaluate_all_nodes()
 
     @property
-    def is_single_use(self) -> bool:
+    def is_limited_to_node_subset(self) -> bool:
         return self._only is not None
 
     @property
@@ -177,7 +177,7 @@ class NodeFilterScoreResults:
             self._total: Ints = np.full(len(feasible), REJECTED_NODE_SCORE, np.int64)
             return
         if not self._scored:
-            self._compute_base_scores()
+            self._compute_unnormalized_scores()
         total = self._base + self._constant
         for scorer, scores in self._normalized:
             self._add_normalized_scores(total, feasible, scorer, scores[feasible])
@@ -193,7 +193,7 @@ class NodeFilterScoreResults:
             np.putmask(total, ~feasible, REJECTED_NODE_SCORE)
         self._total = total
 
-    def _compute_base_scores(self) -> None:
+    def _compute_unnormalized_scores(self) -> None:
         """Computes the scores that do not depend on which other nodes are feasible."""
         self._framework.run_pre_score(self.state, self.pod)
         skipped = self.state.skip_score

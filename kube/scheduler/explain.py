@@ -62,7 +62,7 @@ def explain_node_evaluation(
     return Explanation((*fitting, *rejected), best, weights)
 
 
-def summarize_choice(explanation: Explanation, chosen: str) -> str:
+def summarize_node_choice(explanation: Explanation, chosen: str) -> str:
     """Returns a one-line summary of why a node was chosen. A node chosen by preemption may not have the
     highest score.
     """

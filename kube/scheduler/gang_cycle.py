@@ -23,7 +23,7 @@ from kube.scheduler.schedule_one import PlacementResult, RejectionResult, Schedu
 _UNSCHEDULABLE: Final = "pod group is unschedulable"
 
 
-class PodAttempt(Struct):
+class PodSchedulingAttempt(Struct):
     queued: QueuedPod
     result: PlacementResult | RejectionResult | Exception
     """The outcome, or the exception that a plugin raised."""
@@ -34,7 +34,7 @@ class GangSchedulingOutcome(Struct):
     ``victims`` must be preempted for the group to fit.
     """
 
-    of_pods: list[PodAttempt] = field(default_factory=list)
+    of_pods: list[PodSchedulingAttempt] = field(default_factory=list)
     why: str = ""
     victims: tuple[Pod, ...] = ()
 
@@ -60,14 +60,16 @@ class GangSchedulingCycle:
         """
         status = self._gangs.pre_enqueue(first.pod)
         if not status.is_success:  # the PodGroup or some of its pods were deleted after this pod was queued
-            return GangSchedulingOutcome([PodAttempt(first, _gang_rejection(status.message))])
+            return GangSchedulingOutcome([PodSchedulingAttempt(first, _gang_rejection(status.message))])
         members = self._gangs.members(first.pod)
         taken = (first if uid == first.pod.metadata.uid else self._queue.pop_by_uid(uid) for uid in members)
         waiting = [queued for queued in taken if queued is not None]
         fault = self._gangs.validate_group(first.pod)
         if fault:
             self._gangs.record_attempt(first.pod, "error", fault)
-            return GangSchedulingOutcome([PodAttempt(queued, PluginError(fault)) for queued in waiting])
+            return GangSchedulingOutcome(
+                [PodSchedulingAttempt(queued, PluginError(fault)) for queued in waiting]
+            )
         held = {uid: node for uid in members if (node := self._nominations.nominated_node(uid))}
         found = self._try_schedule_gang_members(waiting)
         if not found.why:
@@ -110,7 +112,7 @@ class GangSchedulingCycle:
             if scheduled + remaining < minimum:
                 break
             result = self._try_schedule_pod(queued)
-            found.of_pods.append(PodAttempt(queued, result))
+            found.of_pods.append(PodSchedulingAttempt(queued, result))
             if isinstance(result, Exception):
                 found.why = str(result) or type(result).__name__
                 return found
@@ -132,7 +134,7 @@ class GangSchedulingCycle:
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this group
             return error
 
-    def _unreserve_all(self, attempts: Sequence[PodAttempt]) -> None:
+    def _unreserve_all(self, attempts: Sequence[PodSchedulingAttempt]) -> None:
         for attempt in reversed(attempts):
             result = attempt.result
             if isinstance(result, PlacementResult):
@@ -152,7 +154,7 @@ class GangSchedulingCycle:
 
         def try_scheduling_group() -> tuple[list[tuple[Pod, PlacementResult]], str]:
             tried = self._try_schedule_gang_members(waiting)
-            self._nominations.apply_nominations_visible_to_pod(
+            self._nominations.assume_nominations_pod_must_respect(
                 pod
             )  # trying the pods may have removed nominated pods from the cache
             placed = [
@@ -162,7 +164,7 @@ class GangSchedulingCycle:
             ]
             return placed, tried.why
 
-        self._nominations.apply_nominations_visible_to_pod(pod)
+        self._nominations.assume_nominations_pod_must_respect(pod)
         trial = GangPreemptionInput(
             self._cycle, pods, self._gangs.group_priority(pod), held, try_scheduling_group
         )
@@ -189,7 +191,7 @@ class GangSchedulingCycle:
     ) -> GangSchedulingOutcome:
         """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by preemption."""
         tried = {attempt.queued.pod.metadata.uid: attempt.result for attempt in found.of_pods}
-        failures: list[PodAttempt] = []
+        failures: list[PodSchedulingAttempt] = []
         for queued in waiting:
             uid = queued.pod.metadata.uid
             result = tried.get(uid)
@@ -201,7 +203,7 @@ class GangSchedulingCycle:
                 is_alone = isinstance(result, PlacementResult) and not nodes
                 text = f"{_UNSCHEDULABLE}, {found.why}" if is_alone else found.why
                 failure = _gang_rejection(text, nodes.get(uid, ""))
-            failures.append(PodAttempt(queued, failure))
+            failures.append(PodSchedulingAttempt(queued, failure))
         return replace(found, of_pods=failures)
 
 

@@ -32,7 +32,7 @@ class _NominatedPodPlaceholder(Struct, eq=False):
 
 
 class Nominations:
-    """Tracks nominated pods. Call ``apply_nominations_visible_to_pod`` before evaluating whether a pod fits."""
+    """Tracks nominated pods. Call ``assume_nominations_pod_must_respect`` before evaluating whether a pod fits."""
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
@@ -74,7 +74,7 @@ class Nominations:
             del self._by_priority[priority]
         self._assume_or_forget_nominated_pod(nomination, False)
 
-    def lower_priority_uids(self, priority: int, node: str) -> tuple[str, ...]:
+    def lower_priority_nominated_pod_uids(self, priority: int, node: str) -> tuple[str, ...]:
         """The uids of the pods with a lower priority that are nominated for the node."""
         return tuple(
             uid
@@ -84,26 +84,26 @@ class Nominations:
             if nomination.node == node
         )
 
-    def apply_nominations_visible_to_pod(self, pod: Pod) -> None:
+    def assume_nominations_pod_must_respect(self, pod: Pod) -> None:
         """Adds to the cache the nominations that this pod must respect. These are the nominations of other
         pods with equal or higher priority.
         """
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
-        self._restore_excluded_nomination()
-        self._set_min_counted_priority(priority)
+        self._restore_last_pod_own_nomination()
+        self._assume_nominations_from_priority(priority)
         if uid in self._by_uid:
             self._own = uid
             self._assume_or_forget_nominated_pod(self._by_uid[uid], False)
 
     def remove_all_from_cache(self) -> None:
-        """Removes all nominations from the cache until ``apply_nominations_visible_to_pod`` is called."""
-        self._restore_excluded_nomination()
+        """Removes all nominations from the cache until ``assume_nominations_pod_must_respect`` is called."""
+        self._restore_last_pod_own_nomination()
         if self._by_priority:
-            self._set_min_counted_priority(max(self._by_priority) + 1)
+            self._assume_nominations_from_priority(max(self._by_priority) + 1)
 
-    def _restore_excluded_nomination(self) -> None:
+    def _restore_last_pod_own_nomination(self) -> None:
         """Restores the nomination that was hidden while its own pod was being scheduled.
-        ``_set_min_counted_priority`` needs this, because it assumes that all nominations of one priority are
+        ``_assume_nominations_from_priority`` needs this, because it assumes that all nominations of one priority are
         added to the cache or removed together.
         """
         if self._own in self._by_uid:
@@ -114,7 +114,7 @@ class Nominations:
     def _meets_min_priority(self, nomination: _NominatedPodPlaceholder) -> bool:
         return self._lowest is None or (nomination.pod.spec.priority or 0) >= self._lowest
 
-    def _set_min_counted_priority(self, lowest: int) -> None:
+    def _assume_nominations_from_priority(self, lowest: int) -> None:
         if lowest == self._lowest:
             return
         self._lowest = lowest

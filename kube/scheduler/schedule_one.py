@@ -16,7 +16,7 @@ from kube.base.cache import LruCache
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import NodeFilterScoreResults
-from kube.scheduler.explain import Explanation, explain_node_evaluation, summarize_choice
+from kube.scheduler.explain import Explanation, explain_node_evaluation, summarize_node_choice
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import NO_NODES, Diagnosis, FitError, NodeRejection
 from kube.scheduler.framework.failures import describe_plugin_error
@@ -126,7 +126,7 @@ class SchedulingCycle:
         known = self.evaluations.get(signature)
         if known is None or not known.try_apply_cache_changes():
             found = self.evaluate_uncached(info)
-            if isinstance(found, RejectionResult) or found.is_single_use:
+            if isinstance(found, RejectionResult) or found.is_limited_to_node_subset:
                 return found
             known = self.evaluations[signature] = found
         self.evaluations.move_to_end(signature)
@@ -210,7 +210,9 @@ class SchedulingCycle:
             reasons = self.explain(pod)
             if extend is not None:
                 reasons = extend(reasons)
-            state = replace(state, annotations={DECISION_ANNOTATION: summarize_choice(reasons, node_name)})
+            state = replace(
+                state, annotations={DECISION_ANNOTATION: summarize_node_choice(reasons, node_name)}
+            )
         self.cache.assume(pod, info.facts, node_name)
         if not framework.reserve and not framework.permit:
             return PlacementResult(node_name, state, {})

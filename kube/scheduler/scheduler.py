@@ -130,7 +130,7 @@ class Scheduler:
             )
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._handle_plugin_error(queued, cycle, error, now)
-        return self._to_decision(queued, pod, cycle, result, now)
+        return self._to_bind_or_failure_decision(queued, pod, cycle, result, now)
 
     def _schedule_gang(self, queued: QueuedPod, cycle: SchedulingCycle, now: float) -> Decision:
         """Schedules all pending pods of a group and returns the first decision. Later calls of
@@ -149,7 +149,9 @@ class Scheduler:
             if isinstance(each.result, Exception):
                 decision: Decision = self._handle_plugin_error(each.queued, cycle, each.result, now)
             else:
-                decision = self._to_decision(each.queued, each.queued.pod, cycle, each.result, now)
+                decision = self._to_bind_or_failure_decision(
+                    each.queued, each.queued.pod, cycle, each.result, now
+                )
             self._pending_decisions.append(decision)
         first = self._pending_decisions.popleft()
         if found.victims and isinstance(first, SchedulingFailureReport):
@@ -170,7 +172,7 @@ class Scheduler:
         try:
             nominated = self.nominations.nominated_node(uid)
             result = await extended.run(
-                pod, nominated, lambda: self.nominations.apply_nominations_visible_to_pod(pod)
+                pod, nominated, lambda: self.nominations.assume_nominations_pod_must_respect(pod)
             )
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._handle_plugin_error(queued, cycle, error, clock())
@@ -179,9 +181,9 @@ class Scheduler:
             self.nominations.remove_nomination(uid)
             if is_gone:
                 cycle.unreserve(pod, result.state, result.node_name)
-        return None if is_gone else self._to_decision(queued, pod, cycle, result, clock())
+        return None if is_gone else self._to_bind_or_failure_decision(queued, pod, cycle, result, clock())
 
-    def _to_decision(
+    def _to_bind_or_failure_decision(
         self,
         queued: QueuedPod,
         pod: Pod,
@@ -258,7 +260,7 @@ class Scheduler:
     def explain(self, pod: Pod) -> "Explanation":
         """Explains where the pod fits and why. Raises LookupError for a pod of another scheduler."""
         cycle = self.cycles[pod.spec.scheduler_name]
-        self.nominations.apply_nominations_visible_to_pod(pod)
+        self.nominations.assume_nominations_pod_must_respect(pod)
         try:
             self._pre_enqueue(pod)  # ignore a rejection, which does not affect which nodes fit
             return cycle.explain(pod)
@@ -289,7 +291,7 @@ class Scheduler:
         )
 
     def _displaced_nominated_pods(self, pod: Pod, node: str) -> Iterator[Pod]:
-        for uid in self.nominations.lower_priority_uids(pod.spec.priority or 0, node):
+        for uid in self.nominations.lower_priority_nominated_pod_uids(pod.spec.priority or 0, node):
             queued = self.queue.get(uid)
             if queued is not None:
                 yield queued.pod
@@ -310,7 +312,7 @@ class Scheduler:
         """Lets the preempting pod be scheduled again, now that all its victims are being deleted."""
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
-            self.queue.recheck_gate(uid, now)
+            self.queue.retry_gated_pod(uid, now)
 
     def on_preemption_failed(self, failed: SchedulingFailureReport, now: float) -> None:
         """Handles a failure to delete a victim. The preempting pod is retried after its back-off, and loses

@@ -35,7 +35,7 @@ from kube.client.pods.streams import PodStreams
 from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import DEFAULT_BUFFER, Watch
-from kube.sdk.objects import Object, ObjectClient, Target, default_kind_to_pod
+from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
 
 if TYPE_CHECKING:
     from kube.sdk import waits
@@ -291,7 +291,7 @@ class Client(ObjectClient):
             return self.logs(pod, container=container, previous=is_previous, tail_lines=5)
 
         resource, name, namespace = await self._resolve_target(
-            kind if name else default_kind_to_pod(kind), name, namespace
+            kind if name else treat_bare_name_as_pod(kind), name, namespace
         )
         notes: list[str] = []
         found = await answer.why(
@@ -412,7 +412,7 @@ class Client(ObjectClient):
             raise TypeError(
                 f'pass a pod, its name or a string like "deployment/web", not {type(given).__name__}'
             )
-        resource, name, namespace = await self._resolve_target(default_kind_to_pod(given), "", namespace)
+        resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(given), "", namespace)
         return await targets.build_pod_request(
             self, await self.get(resource, name, namespace=namespace), subresource, wish
         )

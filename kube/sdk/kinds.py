@@ -88,15 +88,15 @@ class KindResolver:
                 self._remove_pending_crd(crd)
                 return f"the CRD {name} is not established: {_name_conflict_message(current) or 'timed out'}"
         for _ in range(round(_ESTABLISH_SECONDS / _POLL_SECONDS)):
-            if current is None or self._are_kinds_known(current):
+            if current is None or self._are_crd_versions_registered(current):
                 break
             await self._discover_served_kinds()
-            if not self._are_kinds_known(current):
+            if not self._are_crd_versions_registered(current):
                 await asyncio.sleep(_POLL_SECONDS)
         self._remove_pending_crd(crd)
         return ""
 
-    def _are_kinds_known(self, crd: CustomResourceDefinition) -> bool:
+    def _are_crd_versions_registered(self, crd: CustomResourceDefinition) -> bool:
         spec, table = crd.spec, self._client.resources
         return all(
             (spec.group, each.name, spec.names.plural) in table for each in spec.versions if each.served

@@ -62,7 +62,7 @@ class ObjectClient(TypedClient):
         self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
         self._field_manager = "kube-actors"
 
-    def _copy_for_controller(self, name: str, transport: Transport) -> Self:
+    def _copy_with_field_manager(self, name: str, transport: Transport) -> Self:
         """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
         client's transport.
         """
@@ -238,7 +238,7 @@ class ObjectClient(TypedClient):
         if not isinstance(name, str) or (isinstance(patch, str) and not name):
             raise TypeError('pass a kind, a name and a patch: patch("pod", "web", {"metadata": ...})')
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
-        if models.is_client_model(patch):
+        if models.is_kubernetes_client_model(patch):
             patch = models.to_manifest(patch)
         with mistakes.annotate_patch_errors(patch, resource, subresource):
             return await super().patch(
@@ -300,7 +300,7 @@ class ObjectClient(TypedClient):
         """
         from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # rarely needed
 
-        resource, name, namespace = await self._resolve_target(default_kind_to_pod(name), "", namespace)
+        resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(name), "", namespace)
         if resource.type is not Pod:
             raise TypeError(f"only pods can be evicted, not {resource.plural}")
         options = DeleteOptions(grace_period_seconds=grace_period_seconds, preconditions=preconditions)
@@ -394,7 +394,7 @@ class ObjectClient(TypedClient):
         self, given: Any, name: str, namespace: str | None
     ) -> tuple[Resource, str, str]:
         """Returns the resource, name and namespace that a ``Target`` refers to."""
-        if models.is_client_model(given):
+        if models.is_kubernetes_client_model(given):
             given = models.to_manifest(given)
         if isinstance(given, Mapping):
             resource, metadata = (
@@ -444,7 +444,7 @@ class ObjectClient(TypedClient):
     ) -> Any:
         warnings: list[str] = []
         body, unknown = None, None
-        if models.is_client_model(obj):
+        if models.is_kubernetes_client_model(obj):
             obj = models.to_manifest(obj)
         if type(obj) is Secret:
             mistakes.warn_of_str_in_secret_data(obj)
@@ -519,5 +519,5 @@ class ObjectClient(TypedClient):
         return await super()._send_collection_request(verb, await self.discover(kind), namespace, options)
 
 
-def default_kind_to_pod(target: Any) -> Any:
+def treat_bare_name_as_pod(target: Any) -> Any:
     return f"pod/{target}" if isinstance(target, str) and "/" not in target else target

@@ -25,11 +25,11 @@ from kube.shake.core.changes import (
     SampleFieldChange,
     generate_single_field_changes,
     iter_storage_class_names,
-    split_sample_crs_from_others,
+    partition_sample_custom_resources,
     without_metadata_and_status,
 )
 from kube.shake.core.installation import Json
-from kube.shake.core.oracles import SpecChangeRuns
+from kube.shake.core.oracles import SpecChangeTestRuns
 from kube.shake.core.records import RecordedRun
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
@@ -47,7 +47,7 @@ async def load_sample_resource_tests(
     namespace = (settings.deployed and settings.deployed.watched_namespace) or "default"
     crds = [_to_dict(each) for each in (await client.list(CustomResourceDefinition)).items]
     try:
-        found, others = split_sample_crs_from_others(
+        found, others = partition_sample_custom_resources(
             manifests.to_dicts(manifests.read_manifests(settings.samples)), crds, namespace
         )
         spaces = sorted({namespace, *(each.ref.namespace for each in found)} - {""})
@@ -136,15 +136,15 @@ class SampleTestGenerator:
             await _wait_for_test_checkpoint(client)
             await edit.revert(client)
 
-    async def run_experiment(
+    async def run_spec_change_experiment(
         self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]
-    ) -> SpecChangeRuns:
+    ) -> SpecChangeTestRuns:
         """Tests the named change. ``run`` executes a test on a new cluster."""
         edit, fresh = RevertibleSampleEdit(self.changes[name]), None
         changed = await run(partial(self.run_change_test, edit))
         if edit.after is not None and not changed.failure:
             fresh = await run(partial(self._create_samples_with_edit_applied, edit))
-        return SpecChangeRuns(
+        return SpecChangeTestRuns(
             sample=edit.change.sample.ref,
             changed=changed,
             fresh=fresh if edit.is_created else None,
@@ -159,7 +159,8 @@ class SampleTestGenerator:
             else:
                 head = {key: sample.manifest[key] for key in ("apiVersion", "kind", "metadata")}
                 edit.is_created = (
-                    await _write_unless_rejected(client.create({**head, **(edit.after or {})})) is not None
+                    await _await_write_or_none_if_rejected(client.create({**head, **(edit.after or {})}))
+                    is not None
                 )
 
 
@@ -176,7 +177,7 @@ class RevertibleSampleEdit:
 
     async def apply(self, client: Client) -> bool:
         self._before = await self._read_content(client)
-        self.after = await _write_unless_rejected(
+        self.after = await _await_write_or_none_if_rejected(
             client.patch(self.change.sample.manifest, self.change.patch)
         )
         return self.after is not None
@@ -185,7 +186,8 @@ class RevertibleSampleEdit:
         """Reverts the change, including any defaults that it caused to be set."""
         patch = create_merge_patch(await self._read_content(client), self._before)
         self.is_taken_back = (
-            await _write_unless_rejected(client.patch(self.change.sample.manifest, patch)) is not None
+            await _await_write_or_none_if_rejected(client.patch(self.change.sample.manifest, patch))
+            is not None
         )
 
     async def _read_content(self, client: Client) -> Json:
@@ -193,7 +195,7 @@ class RevertibleSampleEdit:
         return without_metadata_and_status(_to_dict(await client.get(manifest)))
 
 
-async def _write_unless_rejected(write: Awaitable[Any]) -> Json | None:
+async def _await_write_or_none_if_rejected(write: Awaitable[Any]) -> Json | None:
     """Returns the content of the written object, or None if validation or a webhook rejected the write."""
     try:
         return without_metadata_and_status(_to_dict(await write))

@@ -93,7 +93,7 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
             raise ValueError(
                 f"the timeout of {self.timeout:g} s must be more than four times quiet ({self.quiet:g} s)"
             )
-        if self.virtual_time and self.has_commands:
+        if self.virtual_time and self.uses_external_commands:
             raise ValueError(
                 "a command can't run in virtual time: give async functions, or leave out virtual_time"
             )
@@ -101,7 +101,7 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
             raise ValueError(f"each trial has a cluster of its own: leave out {name}")
 
     @property
-    def has_commands(self) -> bool:
+    def uses_external_commands(self) -> bool:
         return not (callable(self.operator) and (self.test is None or callable(self.test)))
 
     @property

@@ -31,12 +31,16 @@ from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import (
     AFTER_REVERT_PREFIX,
     HISTORY_PATTERNS,
-    HistoryIndependenceChecker,
-    SpecChangeRuns,
+    SpecChangeTestRuns,
+    UpdateVersusCreateComparer,
     is_change_rejected,
     is_change_reverted,
 )
-from kube.shake.core.pace import drop_premature_runs, has_longer_polling_period, slowest_operator_timing
+from kube.shake.core.pace import (
+    drop_runs_that_ended_too_early,
+    has_longer_polling_period,
+    slowest_operator_timing,
+)
 from kube.shake.core.plan import (
     NO_STALE_LISTS_SKIP_REASON,
     FaultTrialPlan,
@@ -79,7 +83,7 @@ class _IncompleteBaselineError(Exception):
     """The extended baseline run observed late operator activity that the shorter baseline runs missed."""
 
 
-class ShakeRunner:
+class FaultTrialRunner:
     """Runs the baseline runs and the trials. ``result`` is updated as trials finish, so it is usable after an
     interruption, and ``on_progress`` is called after each update. The constructor raises ValueError for an
     invalid ``ignore`` pattern; the methods raise ShakeSetupError.
@@ -158,9 +162,11 @@ class ShakeRunner:
         If the extended run differs from the other baseline runs, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
-            patient = tasks.start(self._run_with_lease_retries(None, is_patient=True), name="patient run")
+            patient = tasks.start(
+                self._run_test_retrying_on_lost_lease(None, is_patient=True), name="patient run"
+            )
             if await self._record_baseline_in_parallel():
-                self._baseline_runs[:] = drop_premature_runs(
+                self._baseline_runs[:] = drop_runs_that_ended_too_early(
                     self._baseline_runs, self._settings.baseline_quiet_seconds
                 )
             if not await self._record_baseline_in_parallel():
@@ -169,16 +175,16 @@ class ShakeRunner:
             try:
                 faults = self._choose_faults()
             except ShakeSetupError:  # the operator has changed nothing yet, but may do so in the longer run
-                self._keep_only_extended_baseline((await asyncio.shield(patient))[1])
+                self._discard_short_baseline_runs((await asyncio.shield(patient))[1])
                 return False
             try:
                 await self._run_fault_trials(faults, deadline, patient)
             except _IncompleteBaselineError:
-                self._keep_only_extended_baseline(patient.result()[1])
+                self._discard_short_baseline_runs(patient.result()[1])
                 return False
         return True
 
-    def _keep_only_extended_baseline(self, patient: RecordedRun) -> None:
+    def _discard_short_baseline_runs(self, patient: RecordedRun) -> None:
         """Keeps only the extended baseline run (``patient``). If that run failed, keeps no runs, so that the
         baseline is recorded again.
         """
@@ -194,7 +200,10 @@ class ShakeRunner:
         raises ``_IncompleteBaselineError`` before recording any verdict.
         """
         now = asyncio.get_running_loop().time
-        waiting, unjudged = deque(faults), deque[tuple[PlannedFault, RecordedRun | SpecChangeRuns, float]]()
+        waiting, unjudged = (
+            deque(faults),
+            deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
+        )
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
         self.result.planned, skipped = len(faults), set[str]()
         self._on_progress(self.result)
@@ -281,11 +290,11 @@ class ShakeRunner:
             elif fault.action == "rbac":
                 verdict = self._evaluate_rbac_denial(fault, run)
             elif run.fault_at is None:
-                verdict = _not_reached_verdict(fault, run)
+                verdict = _fault_not_triggered_verdict(fault, run)
             elif found := self._find_differences_after_fault(run):
                 verdict = self._record_finding(fault, run, found)
             else:
-                verdict = self._clean_or_unconfirmed_verdict(run)
+                verdict = self._verdict_when_no_bug_found(run)
             record_trial_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
@@ -314,7 +323,7 @@ class ShakeRunner:
             self._masks_of_changes = VolatileFieldMasks(
                 [*settings.ignore, *HISTORY_PATTERNS], list_cluster_ip_ranges(cluster.config)
             )
-            if settings.has_commands:
+            if settings.uses_external_commands:
                 # Send one HTTP request now. The first request makes the server write FlowSchema statuses,
                 # which would otherwise happen in every trial.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
@@ -352,7 +361,7 @@ class ShakeRunner:
         """Runs the test once without faults and adds the run to the baseline."""
         now = asyncio.get_running_loop().time
         begin = now()
-        error, run = await self._run_with_lease_retries(
+        error, run = await self._run_test_retrying_on_lost_lease(
             None, is_patient=is_patient, number=next(self._numbers)
         )
         self._run_seconds = now() - begin
@@ -412,14 +421,14 @@ class ShakeRunner:
     async def _run_trial(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool = False
     ) -> RecordedRun:
-        _, run = await self._run_with_lease_retries(fault, test, is_patient=is_patient)
+        _, run = await self._run_test_retrying_on_lost_lease(fault, test, is_patient=is_patient)
         return (
             await self._run_trial(replace(fault, is_brief=True))
             if fault and run.failure == HIDDEN_STATE_TIMEOUT_MESSAGE
             else run
         )
 
-    async def _run_with_lease_retries(
+    async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
         """Runs the test and returns (error, recorded run). The caller raises the error if the run was
@@ -439,25 +448,25 @@ class ShakeRunner:
 
     async def _run_spec_change_experiment(
         self, fault: PlannedFault, *, is_patient: bool = False
-    ) -> SpecChangeRuns:
-        return await self._samples.run_experiment(
+    ) -> SpecChangeTestRuns:
+        return await self._samples.run_spec_change_experiment(
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
 
     async def _evaluate_spec_change_trial(
-        self, fault: PlannedFault, first: SpecChangeRuns
+        self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
         """Evaluates a spec change to a sample. Any differences must be confirmed by a second experiment. That
         experiment waits longer for the operator, and also reveals which fields vary between identical
         objects.
         """
-        oracles = HistoryIndependenceChecker(self._baseline_runs, self._masks_of_changes)
+        oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):
             if self._get_matching_finding(found) is not None:
                 return self._record_finding(fault, first.changed, found)
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
-                errors = [oracles.find_blocking_connection(each, repeated) for each in (first, second)]
+                errors = [oracles.find_causal_connection_error(each, repeated) for each in (first, second)]
                 if all(errors):
                     why = f"{repeated[0].what}, but the operator can't reach a simulated pod"
                     return "not confirmed", f"{why}: {errors[1]}"
@@ -478,19 +487,19 @@ class ShakeRunner:
         )
 
     async def _evaluate_trial(
-        self, fault: PlannedFault, first: RecordedRun | SpecChangeRuns
+        self, fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
         """Returns the trial's verdict. A new difference becomes a finding only after two checks: it must
         recur in a second trial, and it must not occur in an extra baseline run.
         """
-        if isinstance(first, SpecChangeRuns):
+        if isinstance(first, SpecChangeTestRuns):
             return await self._evaluate_spec_change_trial(fault, first)
         if fault.action == "rbac":
             return self._evaluate_rbac_denial(fault, first)
         if first.fault_at is None:  # the fault was never triggered, possibly due to a race, so try once more
             first = await self._run_trial(fault)
         if first.fault_at is None:
-            return _not_reached_verdict(fault, first)
+            return _fault_not_triggered_verdict(fault, first)
         found = self._find_differences_after_fault(first)
         is_new = self._noise.add_pre_fault_differences(
             find_differences_before_fault(self._baseline_runs, first, self._masks)
@@ -499,7 +508,7 @@ class ShakeRunner:
         if not found:
             if is_new:
                 await self._record_baseline_run()
-            return self._clean_or_unconfirmed_verdict(first)
+            return self._verdict_when_no_bug_found(first)
         if self._get_matching_finding(found) is not None:
             return self._record_finding(fault, first, found)
         second = await self._run_trial(fault)
@@ -513,7 +522,7 @@ class ShakeRunner:
     def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
-    def _clean_or_unconfirmed_verdict(self, run: RecordedRun) -> tuple[Verdict, str]:
+    def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns the verdict "clean". Returns "not confirmed" instead if the run already differed from the
         baseline before the fault, which could hide the fault's effect.
         """
@@ -547,10 +556,10 @@ class ShakeRunner:
         return "finding", found[0].what
 
 
-def _not_reached_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
+def _fault_not_triggered_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
     if run.failure:
         return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
-    return "not reached", fault.not_reached_reason
+    return "not reached", fault.never_triggered_reason
 
 
 async def _run_concurrently(works: Sequence[Coroutine[Any, Any, None]]) -> None:

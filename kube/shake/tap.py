@@ -243,7 +243,7 @@ class RequestInterceptor:
                 self.changes += 1  # resets the quiet timer, giving the operator time to retry
                 self.flush_held_events(write.ref.kind)
             raise
-        write = self._add_write_result(write, call, is_generated=is_generated)
+        write = self._with_status_and_changed_fields(write, call, is_generated=is_generated)
         action = self._injection.action_for_write(write) if write.changed else None
         if action not in ("kill", "lose-answer"):
             self._record_write(write)
@@ -295,7 +295,7 @@ class RequestInterceptor:
             finally:
                 self.unanswered += 1
 
-    def _add_write_result(
+    def _with_status_and_changed_fields(
         self, write: RecordedWrite, call: InterceptedCall, *, is_generated: bool
     ) -> RecordedWrite:
         """Returns the write with its status code and changed fields filled in."""
@@ -311,7 +311,7 @@ class RequestInterceptor:
         if is_generated:
             self.suffixes.add(logged.name[-SUFFIX_LENGTH:])
         write = replace(write, status=status, created=status == 201 and not write.subresource)
-        write = self._mark_if_orphan(write, result)
+        write = self._flag_write_of_orphaned_object(write, result)
         key = (kind, logged.namespace, logged.name)
         if write.is_deletion or not isinstance(result, ObjectResult) or result.object.kind != kind:
             self._fields.pop(key, None)
@@ -326,7 +326,7 @@ class RequestInterceptor:
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
-    def _mark_if_orphan(self, write: RecordedWrite, result: Result | None) -> RecordedWrite:
+    def _flag_write_of_orphaned_object(self, write: RecordedWrite, result: Result | None) -> RecordedWrite:
         if isinstance(result, StatusResult) and write.is_deletion and result.status.details:
             self._deleted.add(result.status.details.uid)
         elif isinstance(result, ObjectResult) and (write.created or write.is_deletion):

@@ -26,10 +26,10 @@ from kube.shake.core.judge import find_cluster_state_differences, find_new_diffe
 from kube.shake.core.machine import (
     NEVER_SETTLES_MESSAGE,
     TEST_FAILS,
+    OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
     TrialStateMachine,
-    TrialTickObservation,
     TrialTimeouts,
 )
 from kube.shake.core.masks import VolatileFieldMasks
@@ -67,7 +67,7 @@ def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
     # Serving HTTPS makes the cluster create 50 more objects. Listen even while preparing the snapshot that
     # trials start from, so that they need not create and compare those objects each time.
-    if settings.has_commands:
+    if settings.uses_external_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
         more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
@@ -114,7 +114,7 @@ async def open_trial(
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
-    access: dict[str, Any] = {"tokens": users} if settings.has_commands else {}
+    access: dict[str, Any] = {"tokens": users} if settings.uses_external_commands else {}
     pod = OperatorPod(settings.deployed, lambda: cluster) if settings.deployed else None
     if pod is not None:
         access["programs"] = [pod.rule]
@@ -236,8 +236,8 @@ class FaultInjectionTrial:
             # state at that checkpoint.
             await self.test.stop()
 
-    def _observe_operator_and_test(self) -> TrialTickObservation:
-        return TrialTickObservation(
+    def _observe_operator_and_test(self) -> OperatorAndTestStatus:
+        return OperatorAndTestStatus(
             has_called=self._tap.has_called,
             has_watches=self._expected_watches <= self._watched_kinds(),
             operator_ending=self._operator.exit_reason(),
@@ -287,7 +287,7 @@ class FaultInjectionTrial:
 
     async def _compare_with_baseline(self) -> None:
         run = await self._capture_recorded_run()
-        can_compare = self._has_baseline_state() and not self._is_patient
+        can_compare = self._has_baseline_for_this_checkpoint() and not self._is_patient
         if can_compare and not find_cluster_state_differences(self._baseline_runs, run, self._masks):
             self._machine.record_baseline_comparison(is_usual=True)
         else:
@@ -302,14 +302,14 @@ class FaultInjectionTrial:
 
     async def _compare_state_at_checkpoint(self) -> RecordedRun | None:
         run = await self._capture_recorded_run()
-        is_judged = run.fault_at is not None and self._has_baseline_state()
+        is_judged = run.fault_at is not None and self._has_baseline_for_this_checkpoint()
         if is_judged and find_new_differences_after_fault(self._baseline_runs, run, self._masks):
             return run
         self._checkpoints.append(run)
         self._tap.release_test_from_checkpoint()
         return None
 
-    def _has_baseline_state(self) -> bool:
+    def _has_baseline_for_this_checkpoint(self) -> bool:
         """Returns whether the baseline runs have a recorded state for this point in the test."""
         has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._baseline_runs)
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)

@@ -50,7 +50,7 @@ from kube.store.requests import (
     OptimisticDelete,
     OptimisticPut,
     Request,
-    estimate_growth,
+    estimate_added_bytes,
 )
 
 Result: TypeAlias = OpResult | OptimisticResult | LeaseGrant | tuple[Alarm, ...] | None
@@ -206,13 +206,13 @@ class StateMachine:
         or lease of a missing key.
         """
         self._require_lease_exists(op.lease)
-        self._require_key_if_put_reuses_fields(op)
+        self._require_key_for_ignore_flags(op)
 
     def _require_lease_exists(self, lease: int) -> None:
         if lease and lease not in self.lessor:
             raise LeaseNotFoundError(lease)
 
-    def _require_key_if_put_reuses_fields(self, op: Put) -> None:
+    def _require_key_for_ignore_flags(self, op: Put) -> None:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
@@ -255,7 +255,7 @@ class StateMachine:
         for op in plan.ops:
             if isinstance(op, Put):
                 if op.lease or op.ignore_value or op.ignore_lease:
-                    self._require_key_if_put_reuses_fields(op)
+                    self._require_key_for_ignore_flags(op)
                     self._require_lease_exists(op.lease)
                     if (op.ignore_value or op.ignore_lease) and op.key in deleted:
                         raise KeyNotFoundError(op.key)
@@ -357,7 +357,7 @@ class StateMachine:
         raise CorruptError(self.corruption_message)
 
     def _apply_under_nospace_alarm(self, request: Put | OptimisticPut | Txn | LeaseGrantRequest) -> Result:
-        if estimate_growth(request):
+        if estimate_added_bytes(request):
             raise NoSpaceError
         return self._default_appliers[type(request)](request)
 
@@ -372,7 +372,7 @@ class StateMachine:
 
     def would_exceed_quota(self, request: Request, quota_bytes: float) -> bool:
         """Returns whether the request could grow the keyspace to ``quota_bytes`` or more."""
-        added = estimate_growth(request)
+        added = estimate_added_bytes(request)
         return bool(added) and self.kv.size + added >= quota_bytes
 
     # ---- reads

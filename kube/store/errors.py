@@ -276,7 +276,7 @@ class UnhealthyClusterError(StoreError):
     message = "etcdserver: unhealthy cluster"
 
 
-class NotEnoughStartedError(StoreError):
+class NotEnoughStartedMembersError(StoreError):
     """After this membership change, too few members would have started to form a quorum."""
 
     code = Code.FAILED_PRECONDITION

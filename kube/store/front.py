@@ -61,7 +61,7 @@ def reject_input_when_stopped(_: Input) -> bool:
     return False
 
 
-class ReplicaSlot:
+class MemberWithStorage:
     """A member and its storage. The storage outlives the member when it stops."""
 
     def __init__(self, id_: int, storage: StableStorage) -> None:
@@ -77,7 +77,7 @@ class ReplicaSlot:
 
 
 class StoreFrontend(MemberObserver, ABC):
-    """Routes client requests to Raft members. ``start_member`` and ``member_stopped`` add and remove running
+    """Routes client requests to Raft members. ``start_member`` and ``on_member_stopped`` add and remove running
     members; their storage is kept across restarts.
     """
 
@@ -90,7 +90,7 @@ class StoreFrontend(MemberObserver, ABC):
         rng: random.Random,
         transport: Transport,
         directory: "StoreDirectory | None",
-        replicas: Iterable[ReplicaSlot],
+        replicas: Iterable[MemberWithStorage],
         cluster_id: int,
     ) -> None:
         self.config = config
@@ -111,7 +111,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._transport = transport
         self._quota = config.quota_bytes if config.quota_bytes > 0 else math.inf
         self._replicas = {replica.id: replica for replica in replicas}
-        self._leader: ReplicaSlot | None = None
+        self._leader: MemberWithStorage | None = None
         """The leader, if it runs in this process."""
         self._proposals = PendingProposals(self._submit)
         self._unsent: deque[PendingProposal] = deque()
@@ -127,7 +127,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._closed = False
         self._pumping: asyncio.Handle | None = None
         self._alarming = False
-        self._tasks.start(self._run_timeout_sweeps(), name="sweep")
+        self._tasks.start(self._run_request_timeout_loop(), name="sweep")
         self._tasks.start(self.subscriptions.send_bookmarks(clock), name="bookmarks")
 
     # ---- members
@@ -163,7 +163,7 @@ class StoreFrontend(MemberObserver, ABC):
 
     def _create_member(
         self,
-        replica: ReplicaSlot,
+        replica: MemberWithStorage,
         raft: Config,
         snapshot_entries: int,
         handlers: Mapping[type, Callable[[Any], object]] | None = None,
@@ -186,7 +186,7 @@ class StoreFrontend(MemberObserver, ABC):
         )
         return replica.member
 
-    def member_stopped(self, member: Member) -> None:
+    def on_member_stopped(self, member: Member) -> None:
         """Records that the member has stopped. Its storage, including its votes and acknowledged entries, is kept."""
         replica = self._replicas[member.id]
         if replica.member is not member:
@@ -201,7 +201,7 @@ class StoreFrontend(MemberObserver, ABC):
             # Resubmit the proposal, because it may have been lost with the stopped member's mailbox.
             self._submit(proposal)
 
-    def all_replicas(self) -> tuple[ReplicaSlot, ...]:
+    def all_replicas(self) -> tuple[MemberWithStorage, ...]:
         """Returns all replicas, sorted by ID."""
         return tuple(self._replicas.values())
 
@@ -225,7 +225,7 @@ class StoreFrontend(MemberObserver, ABC):
     async def publish_attributes(self, name: str, client_urls: tuple[str, ...]) -> None:
         """Publishes the name and client URLs of this process's members in the member list."""
 
-    async def wait_until_ticks_needed(self) -> None:
+    async def wait_until_raft_ticks_needed(self) -> None:
         """Waits until the members need Raft clock ticks, which they always do while a request is pending."""
 
     def should_advance_raft_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by InProcessFrontend
@@ -255,14 +255,14 @@ class StoreFrontend(MemberObserver, ABC):
 
     def on_watch_fanout_pending(self, member: Member) -> None:
         if self._pumping is None:
-            self._pumping = self._loop.call_soon(self._serve_deferred_watch_batch, member)
+            self._pumping = self._loop.call_soon(self._deliver_deferred_watch_events, member)
 
-    def _serve_deferred_watch_batch(self, member: Member) -> None:
+    def _deliver_deferred_watch_events(self, member: Member) -> None:
         """Delivers events to the next batch of deferred watches. If more watches are waiting, runs again in
         the next loop iteration.
         """
         self._pumping = None
-        if member.machine.watches.serve_deferred_watches(WATCHES_PER_ITERATION):
+        if member.machine.watches.deliver_postponed_watch_events(WATCHES_PER_ITERATION):
             self.on_watch_fanout_pending(member)
         member.report_watch_failures()
 
@@ -288,7 +288,7 @@ class StoreFrontend(MemberObserver, ABC):
             await self._check_storage_quota(measured, request)
         in_flight = self._in_flight
         if len(in_flight) >= self.config.max_in_flight or self._bytes_in_flight >= MAX_BYTES_IN_FLIGHT:
-            await self._wait_for_capacity()
+            await self._wait_for_in_flight_slot()
         future: asyncio.Future[object] = self._loop.create_future()
         proposal = PendingProposal(request, size, notes, future, self._sweeps + self._timeout_sweeps)
         in_flight[proposal] = None
@@ -302,7 +302,7 @@ class StoreFrontend(MemberObserver, ABC):
             if not proposal.term:
                 proposal.release_payload()
             if self._capacity_waiters:
-                self._wake_capacity_waiter()
+                self._wake_in_flight_slot_waiter()
         if isinstance(result, StoreError):
             try:
                 raise result
@@ -332,7 +332,7 @@ class StoreFrontend(MemberObserver, ABC):
         for id_, storage in directory.storages.items():
             if storage.is_disk_full and id_ in voters:
                 full += 1
-        if full > (len(voters) - 1) // 2 or directory.would_exhaust_follower_disk(
+        if full > (len(voters) - 1) // 2 or directory.would_leave_followers_no_space(
             self._bytes_in_flight + size
         ):
             raise DiskFullError(directory.path)
@@ -359,7 +359,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 
-    async def _wait_for_capacity(self) -> None:
+    async def _wait_for_in_flight_slot(self) -> None:
         """Waits until the in-flight limits admit another request. Raises TooManyRequestsError after the
         request timeout.
         """
@@ -377,7 +377,7 @@ class StoreFrontend(MemberObserver, ABC):
                 self._capacity_waiters.appendleft
             )  # if another request took the free slot, wait again at the front of the queue
 
-    def _wake_capacity_waiter(self) -> None:
+    def _wake_in_flight_slot_waiter(self) -> None:
         while self._capacity_waiters:
             room = self._capacity_waiters.popleft()
             if not room.done():
@@ -458,9 +458,9 @@ class StoreFrontend(MemberObserver, ABC):
 
     # ---- sweeps and closing
 
-    async def _run_timeout_sweeps(self) -> None:
+    async def _run_request_timeout_loop(self) -> None:
         while True:
-            await self.wait_until_ticks_needed()
+            await self.wait_until_raft_ticks_needed()
             await self._clock.sleep(SWEEP_INTERVAL_SECONDS)
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
@@ -469,10 +469,10 @@ class StoreFrontend(MemberObserver, ABC):
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()
-            self._after_timeout_sweep()
+            self._after_request_timeout_check()
             self._wake_all_waiters()
 
-    def _after_timeout_sweep(self) -> None:
+    def _after_request_timeout_check(self) -> None:
         """A hook that is called after each periodic check for timed-out requests."""
 
     def _wake_all_waiters(self) -> None:

@@ -72,12 +72,12 @@ class TransferLeadership(msgspec.Struct, frozen=True):
     target: int
 
 
-class PruneCompactedBatch(msgspec.Struct, frozen=True):
+class PruneCompactedRevisions(msgspec.Struct, frozen=True):
     """Free the memory of one batch of compacted revisions."""
 
 
 Input: TypeAlias = (
-    Delivery | PendingProposal | Tick | StartElection | TransferLeadership | PruneCompactedBatch
+    Delivery | PendingProposal | Tick | StartElection | TransferLeadership | PruneCompactedRevisions
 )
 
 
@@ -121,7 +121,7 @@ class MemberObserver(Protocol):
 
     def on_watch_fanout_pending(self, member: "Member") -> None:
         """Called when the member has postponed some watch events. The observer must call
-        ``serve_deferred_watches`` to deliver them.
+        ``deliver_postponed_watch_events`` to deliver them.
         """
         ...
 
@@ -157,7 +157,9 @@ def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> l
     return committed[: max(0, entries[0].index - committed[0].index)]
 
 
-def _accept_proposals_that_fit(proposals: list[PendingProposal], disk: "WalStorage") -> list[PendingProposal]:
+def _keep_proposals_that_fit_on_disk(
+    proposals: list[PendingProposal], disk: "WalStorage"
+) -> list[PendingProposal]:
     """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
     if (
         disk.has_disk_space_for(sum(proposal.size + ENTRY_BYTES for proposal in proposals))
@@ -247,11 +249,11 @@ class Member:
         self._members = self.machine.members
         self._noticed_term = self.applied_term
         self.pruning = True
-        """Whether compacted revisions may still use memory that ``PruneCompactedBatch`` can free."""
+        """Whether compacted revisions may still use memory that ``PruneCompactedRevisions`` can free."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
         self._handlers: dict[type, Callable[[Any], object]] = {
             Tick: self._handle_tick,
-            PruneCompactedBatch: self._prune_compacted_versions,
+            PruneCompactedRevisions: self._prune_compacted_versions,
             StartElection: lambda _: self.node.campaign(),
             TransferLeadership: lambda wanted: self.node.transfer_leadership(wanted.target),
             PeerUnreachable: lambda report: self.node.report_unreachable(report.peer),
@@ -262,8 +264,8 @@ class Member:
         }
         self._disk = _as_wal_storage(storage)
         if self._disk is not None:
-            self._handlers[AppendEntries] = self._append_if_disk_has_space
-            self._handlers[InstallSnapshot] = self._install_if_disk_has_space
+            self._handlers[AppendEntries] = self._append_entries_if_disk_has_space
+            self._handlers[InstallSnapshot] = self._install_snapshot_unless_disk_full
         self._ready: Ready | None = None
         """The Ready that is waiting for a storage sync."""
         self.unsettled = False
@@ -329,7 +331,7 @@ class Member:
                 return True
         self._ready, self.unsettled = None, False
         if ready is not None:
-            self._finish_ready_after_sync(ready)
+            self._process_raft_ready_after_fsync(ready)
         self._process_raft_ready()
         self._notify_observer_of_changes()
         return self.unsettled
@@ -360,7 +362,7 @@ class Member:
     def _propose(self, proposals: list[PendingProposal]) -> list[PendingProposal] | None:
         """Proposes a batch to Raft. Returns the proposals if Raft dropped them, otherwise None."""
         if self._disk is not None:
-            proposals = _accept_proposals_that_fit(proposals, self._disk)
+            proposals = _keep_proposals_that_fit_on_disk(proposals, self._disk)
             if not proposals:
                 return None
         try:
@@ -370,14 +372,14 @@ class Member:
         self._proposals.record_log_positions(proposals, self.raft.term, first)
         return None
 
-    def _append_if_disk_has_space(self, message: AppendEntries) -> None:
+    def _append_entries_if_disk_has_space(self, message: AppendEntries) -> None:
         """Drops the message if the disk has no room for its entries. The leader treats this as message loss."""
         assert self._disk is not None
         entries = message.entries
         if not entries or self._disk.has_disk_space_for(sum(entry.size + ENTRY_BYTES for entry in entries)):
             self.raft.step(message)
 
-    def _install_if_disk_has_space(self, message: InstallSnapshot) -> None:
+    def _install_snapshot_unless_disk_full(self, message: InstallSnapshot) -> None:
         assert self._disk is not None
         if not self._disk.is_disk_full:
             self.raft.step(message)
@@ -395,7 +397,7 @@ class Member:
                 with suppress(ProposalDroppedError):  # the revocations are retried at a later tick
                     self.node.propose([(request, request_size(request)) for request in requests])
 
-    def _prune_compacted_versions(self, _: PruneCompactedBatch) -> None:
+    def _prune_compacted_versions(self, _: PruneCompactedRevisions) -> None:
         kv = self.machine.kv
         base = kv.base_revision
         batch_size = max(
@@ -422,7 +424,7 @@ class Member:
             if (disk is not None and disk.has_unsynced_writes) or (
                 snapshot is not None and _is_large_snapshot(snapshot)
             ):
-                self._start_ready_before_disk_sync(ready)
+                self._process_raft_ready_before_fsync(ready)
                 return
             if ready.messages:
                 self._transport.send(ready.messages)
@@ -438,7 +440,7 @@ class Member:
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
 
-    def _start_ready_before_disk_sync(self, ready: Ready) -> None:
+    def _process_raft_ready_before_fsync(self, ready: Ready) -> None:
         """Starts processing a Ready that needs a sync, doing the work that doesn't depend on the sync.
 
         A leader sends its appends now, so that followers write in parallel. Committed entries that are
@@ -451,8 +453,8 @@ class Member:
         if synced:
             self._apply_committed_entries(synced)
 
-    def _finish_ready_after_sync(self, ready: Ready) -> None:
-        """Finishes processing the Ready that ``_start_ready_before_disk_sync`` started, once the sync is complete."""
+    def _process_raft_ready_after_fsync(self, ready: Ready) -> None:
+        """Finishes processing the Ready that ``_process_raft_ready_before_fsync`` started, once the sync is complete."""
         if not ready.early:
             self._transport.send(ready.messages)
         self._apply_ready(
@@ -466,7 +468,7 @@ class Member:
         if committed:
             self._apply_committed_entries(committed)
         if ready.read_states or self._confirmed_reads:
-            self._release_applied_reads(ready.read_states)
+            self._unblock_reads_up_to_applied_index(ready.read_states)
 
     def _apply_committed_entries(self, entries: list[Entry]) -> None:
         """Applies committed entries, notifies the watches, and only then responds to the writers."""
@@ -507,7 +509,7 @@ class Member:
         except Exception:
             # These proposals have not received their results yet. Put them back, so that the next member to
             # apply these entries completes them.
-            proposals.put_back_proposals(proposal for proposal, _ in results)
+            proposals.restore_pending_proposals(proposal for proposal, _ in results)
             raise
         return results
 
@@ -518,7 +520,7 @@ class Member:
         self.node.apply_conf_change(to_noop_change(change) if isinstance(result, StoreError) else change)
         return result
 
-    def _release_applied_reads(self, confirmed: list[ReadState]) -> None:
+    def _unblock_reads_up_to_applied_index(self, confirmed: list[ReadState]) -> None:
         applied = self.applied_index
         waiting = [*self._confirmed_reads, *confirmed]
         self._confirmed_reads = [read for read in waiting if read.index > applied]

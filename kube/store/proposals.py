@@ -70,7 +70,7 @@ class PendingProposals:
             proposal.index = index
             pending[term, index] = proposal
 
-    def put_back_proposals(self, proposals: Iterable[PendingProposal]) -> None:
+    def restore_pending_proposals(self, proposals: Iterable[PendingProposal]) -> None:
         """Puts back proposals that were removed from ``pending`` but could not be completed."""
         for proposal in proposals:
             self.pending[proposal.term, proposal.index] = proposal

@@ -15,7 +15,7 @@ _RESOLUTION = 0.001
 """A timer that fires up to this many seconds early is treated as due. Rescheduling it would cause a busy loop."""
 
 
-class IdleTickPauser:
+class IdleRaftTickPauser:
     """Pauses ticks while the store is idle. ``wanted_in`` returns the seconds until the next tick is needed,
     or infinity if only a new request would need one.
     """
@@ -29,13 +29,13 @@ class IdleTickPauser:
         self._is_check_pending = False
         self._timer: Cancellable | None = None
 
-    async def wait_until_ticks_needed(self) -> None:
+    async def wait_until_raft_ticks_needed(self) -> None:
         """Waits until ticks are needed."""
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
             self._wanted.clear()
             if not self._is_check_pending:
-                self._schedule_ticks_needed_check(seconds)
+                self._schedule_wakeup(seconds)
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
@@ -44,13 +44,13 @@ class IdleTickPauser:
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True
-            self._schedule_ticks_needed_check(self._tick)
+            self._schedule_wakeup(self._tick)
 
     def close(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
 
-    def _schedule_ticks_needed_check(self, seconds: float) -> None:
+    def _schedule_wakeup(self, seconds: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -61,6 +61,6 @@ class IdleTickPauser:
         self._is_check_pending = False
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
-            self._schedule_ticks_needed_check(seconds)
+            self._schedule_wakeup(seconds)
         else:
             self._wanted.set()

@@ -13,11 +13,11 @@ from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.corruption import find_corrupt_members
 from kube.store.errors import NoLeaderError, StoppedError
-from kube.store.front import HASH_PAUSE, ReplicaSlot, StoreFrontend
+from kube.store.front import HASH_PAUSE, MemberWithStorage, StoreFrontend
 from kube.store.member import Input, Member, StartElection
 from kube.store.membership import cluster_id
 from kube.store.proposals import PendingProposal
-from kube.store.quiescence import IdleTickPauser
+from kube.store.quiescence import IdleRaftTickPauser
 from kube.store.raft.config import Config
 from kube.store.raft.storage import MemoryStorage, StableStorage
 from kube.store.transport import InProcessTransport, Transport
@@ -63,7 +63,10 @@ class InProcessFrontend(StoreFrontend):
             rng,
             transport or InProcessTransport(),
             directory,
-            [ReplicaSlot(voter, storages.get(voter) or MemoryStorage(self.voters)) for voter in self.voters],
+            [
+                MemberWithStorage(voter, storages.get(voter) or MemoryStorage(self.voters))
+                for voter in self.voters
+            ],
             cluster_id(self.voters) if directory is None else directory.cluster_id,
         )
         self._name = "member"
@@ -74,7 +77,7 @@ class InProcessFrontend(StoreFrontend):
         self._catch_up_at = math.inf
         self._seen_index = 0
         """The leader's applied index when ``_catch_up_at`` was set."""
-        self.quiescence = IdleTickPauser(config.tick, self._seconds_until_tick_needed, self._timeline)
+        self.quiescence = IdleRaftTickPauser(config.tick, self._seconds_until_tick_needed, self._timeline)
         if directory is None:
             self._log.info("the store is in memory: its data is lost when the process ends")
         if config.replicas > 1 and config.corrupt_check > 0:
@@ -125,15 +128,15 @@ class InProcessFrontend(StoreFrontend):
             if serving is not None:
                 self.subscriptions.move_to_member(serving.machine.watches)
             self._wake_all_waiters()
-        self._share_values_with_followers()
+        self._share_kv_objects_with_followers()
         self._on_raft_activity()
         if self._leader is not None:
             self._submit_unsent_proposals()
 
     def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
-        self._share_values_with_followers()
+        self._share_kv_objects_with_followers()
 
-    def _share_values_with_followers(self) -> None:
+    def _share_kv_objects_with_followers(self) -> None:
         """Lets the followers reuse the leader's KeyValue objects instead of storing equal copies; see
         ``KVStore.twins``.
         """
@@ -145,8 +148,8 @@ class InProcessFrontend(StoreFrontend):
 
     # ---- ticks
 
-    async def wait_until_ticks_needed(self) -> None:
-        await self.quiescence.wait_until_ticks_needed()
+    async def wait_until_raft_ticks_needed(self) -> None:
+        await self.quiescence.wait_until_raft_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
         """Returns False to pause this member's election timer while slow disks hold up the store. That is the
@@ -169,7 +172,7 @@ class InProcessFrontend(StoreFrontend):
         self.quiescence.notify_activity()
 
     def _seconds_until_tick_needed(self) -> float:
-        """Returns the seconds until the members need their next tick; see ``IdleTickPauser``."""
+        """Returns the seconds until the members need their next tick; see ``IdleRaftTickPauser``."""
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
@@ -189,9 +192,11 @@ class InProcessFrontend(StoreFrontend):
             self.directory and any(each.is_disk_full for each in self.directory.storages.values())
         ):
             return 0.0
-        return min(self._seconds_until_catch_up(leader), leader.machine.lessor.seconds_until_next_check())
+        return min(
+            self._seconds_until_follower_catch_up(leader), leader.machine.lessor.seconds_until_next_check()
+        )
 
-    def _seconds_until_catch_up(self, leader: Member) -> float:
+    def _seconds_until_follower_catch_up(self, leader: Member) -> float:
         """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to date."""
         applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]

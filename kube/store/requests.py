@@ -113,7 +113,7 @@ def request_size(request: Request | Range) -> int:
     return _OVERHEAD
 
 
-def estimate_growth(request: Request) -> int:
+def estimate_added_bytes(request: Request) -> int:
     """Estimates how many bytes a request may add to the keyspace, for the quota check.
 
     As in etcd, the estimate for a txn is that of its larger branch, regardless of which branch runs.
@@ -122,7 +122,8 @@ def estimate_growth(request: Request) -> int:
         return len(request.key) + len(request.value) + PUT_GROWTH
     if isinstance(request, Txn):
         return max(
-            sum(map(_estimate_op_growth, request.success)), sum(map(_estimate_op_growth, request.failure))
+            sum(map(_estimate_op_added_bytes, request.success)),
+            sum(map(_estimate_op_added_bytes, request.failure)),
         )
     return _LEASE_GROWTH if isinstance(request, LeaseGrantRequest) else 0
 
@@ -130,12 +131,12 @@ def estimate_growth(request: Request) -> int:
 def only_removes_data(request: object) -> bool:
     """Returns whether the request only removes data, in which case it is accepted even if the disk is full."""
     if isinstance(request, Txn):
-        return not estimate_growth(request)
+        return not estimate_added_bytes(request)
     return isinstance(request, (DeleteRange, OptimisticDelete, Compact, LeaseRevokeRequest))
 
 
-def _estimate_op_growth(op: Op) -> int:
-    return estimate_growth(op) if isinstance(op, (Put, Txn)) else 0
+def _estimate_op_added_bytes(op: Op) -> int:
+    return estimate_added_bytes(op) if isinstance(op, (Put, Txn)) else 0
 
 
 def check_put(put: Put) -> None:
@@ -155,8 +156,8 @@ def check_txn(txn: Txn, max_ops: int) -> None:
     operand has the wrong type for its target.
     """
     _validate_txn_ops(txn, max_ops)
-    _collect_and_check_writes(txn.success)
-    _collect_and_check_writes(txn.failure)
+    _collect_non_conflicting_writes(txn.success)
+    _collect_non_conflicting_writes(txn.failure)
 
 
 def has_writes(txn: Txn) -> bool:
@@ -212,7 +213,7 @@ def _validate_txn_ops(txn: Txn, max_ops: int) -> None:
             raise EmptyKeyError
 
 
-def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
+def _collect_non_conflicting_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
     """Returns the keys that a txn branch puts and the ranges that it deletes, including those of nested txns.
 
     Like etcd, raises DuplicateKeyError if a key is put twice, or is both put and deleted. Two kinds of delete
@@ -233,19 +234,21 @@ def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], K
     for op in ops:
         if isinstance(op, Txn):
             (puts_then, deleted_then), (puts_else, deleted_else) = (
-                _collect_and_check_writes(op.success),
-                _collect_and_check_writes(op.failure),
+                _collect_non_conflicting_writes(op.success),
+                _collect_non_conflicting_writes(op.failure),
             )
             # Only one of the two branches is executed, so both may write the same keys.
             _reject_duplicate_writes(puts_then, deleted, puts)
             _reject_duplicate_writes(puts_else, deleted, puts)
-            puts = _merge_into_larger(puts, _merge_into_larger(puts_then, puts_else))
+            puts = _merge_smaller_dict_into_larger(
+                puts, _merge_smaller_dict_into_larger(puts_then, puts_else)
+            )
             deleted = deleted.union(deleted_then).union(deleted_else)
     _reject_duplicate_writes(own, deleted, puts)
-    return _merge_into_larger(puts, own), deleted
+    return _merge_smaller_dict_into_larger(puts, own), deleted
 
 
-def _merge_into_larger(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
+def _merge_smaller_dict_into_larger(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
     """Merges the smaller dict into the larger and returns it, so that deeply nested txns rarely copy keys."""
     larger, smaller = (other, one) if len(one) < len(other) else (one, other)
     larger |= smaller

@@ -54,7 +54,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """The number of periodic idle checks (``sweep_idle_watches``) since the last batch was delivered."""
+        """The number of periodic idle checks (``send_bookmarks_to_idle_watches``) since the last batch was delivered."""
         self.over = False
         self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
@@ -266,11 +266,11 @@ class Subscriptions:
         """Sends periodic bookmarks until cancelled. No timer is set unless a watch has requested bookmarks."""
         while await self._bookmarks_wanted.wait():
             await clock.sleep(PROGRESS_SECONDS / 2)
-            self.sweep_idle_watches(2)
+            self.send_bookmarks_to_idle_watches(2)
             if not any(each.progress_notify for each in self._all):
                 self._bookmarks_wanted.clear()
 
-    def sweep_idle_watches(self, quiet_limit: int) -> None:
+    def send_bookmarks_to_idle_watches(self, quiet_limit: int) -> None:
         """Sends a bookmark to each ``progress_notify`` watch that has had no batch during the last
         ``quiet_limit`` calls of this method. Also removes closed watches.
         """

@@ -9,7 +9,7 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 
 
-def _find_foreign_kube_module() -> Path | None:
+def _find_other_module_named_kube() -> Path | None:
     """Returns the path of an unrelated module named ``kube``, or None. Directories without ``__init__.py``
     are ignored.
     """
@@ -20,7 +20,7 @@ def _find_foreign_kube_module() -> Path | None:
     return None if (origin.parent / "testing" / "plugin.py").exists() else origin
 
 
-_OTHER = _find_foreign_kube_module()
+_OTHER = _find_other_module_named_kube()
 pytest_plugins = ["kube.testing.plugin"] if _OTHER is None else []
 
 

@@ -194,7 +194,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         yield from _explain_deadlock_on_error(item)
     finally:
         # Check after the test has run, because a test can request a fixture dynamically.
-        if why := _unused_marker_reason(item):
+        if why := _explain_ignored_cluster_marker(item):
             item.warn(pytest.PytestWarning(f"The marker kube_cluster has no effect: {why}."))
     if deadlock := _describe_deadlock(item):
         item.warn(pytest.PytestWarning(deadlock))
@@ -220,7 +220,7 @@ def _describe_deadlock(item: pytest.Item) -> str:
     return stack and f"{_BLOCKED_LOOP_MESSAGE}\nThe loop was blocked here:\n{stack}"
 
 
-def _unused_marker_reason(item: pytest.Item) -> str:
+def _explain_ignored_cluster_marker(item: pytest.Item) -> str:
     """Returns why the ``kube_cluster`` marker had no effect, or an empty string. An unused class or module
     marker is not reported, since it may be meant for other tests.
     """

@@ -5,7 +5,7 @@ from typing import Any
 
 from kube.shake.core.report import ShakeResult, exit_status, format_report
 from kube.shake.settings import Code, build_settings
-from kube.shake.shaker import ShakeRunner
+from kube.shake.shaker import FaultTrialRunner
 from kube.simulation import loop
 from kube.testing.blocking import LoopThread
 
@@ -61,7 +61,7 @@ def shake(
         virtual_time=virtual_time,
         cluster=cluster,
     )
-    shaker = ShakeRunner(settings)
+    shaker = FaultTrialRunner(settings)
     if virtual_time:
         loop.run(shaker.run())
     else:

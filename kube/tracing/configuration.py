@@ -42,7 +42,7 @@ def read(data: bytes, source: str = "") -> TracingOptions:
     return options
 
 
-def options_for_all_requests(endpoint: str) -> TracingOptions:
+def build_always_sample_options(endpoint: str) -> TracingOptions:
     """Returns options that trace every request. Raises ConfigurationError if the endpoint is invalid."""
     options = TracingOptions(endpoint=endpoint, sampling_rate_per_million=MILLION)
     validate_options(options)

@@ -65,7 +65,7 @@ class SpanExporter:
             self._dropped.inc()
             return
         self._waiting.append(span)
-        self._bytes += _span_string_bytes(span)
+        self._bytes += _estimate_span_size(span)
         if len(self._waiting) == MAX_SPANS_PER_BATCH:
             self._full.set()
         if self._sending is None:
@@ -96,7 +96,7 @@ class SpanExporter:
                 self._backoff.reset()
                 self._sent.inc(len(batch))
             for _ in batch:
-                self._bytes -= _span_string_bytes(self._waiting.popleft())
+                self._bytes -= _estimate_span_size(self._waiting.popleft())
             if not self._waiting:
                 break
         self._sending = None
@@ -117,7 +117,7 @@ class SpanExporter:
         await self._receiver.aclose()
 
 
-def _span_string_bytes(span: Span) -> int:
+def _estimate_span_size(span: Span) -> int:
     return len(span.name) + len(span.error) + estimate_size_bytes(span.attributes)
 
 

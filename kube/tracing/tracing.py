@@ -5,7 +5,7 @@ import os
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-from kube.tracing.configuration import MILLION, options_for_all_requests, validate_options
+from kube.tracing.configuration import MILLION, build_always_sample_options, validate_options
 from kube.tracing.environment import read_export_settings
 from kube.tracing.exporter import SpanExporter
 from kube.tracing.options import TracingOptions
@@ -20,7 +20,7 @@ class ClusterTracing:
         self, wanted: TracingOptions | str, clock: Clock, rng: SeededRandom, metrics: Metrics
     ) -> None:
         """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises ConfigurationError."""
-        options = options_for_all_requests(wanted) if isinstance(wanted, str) else wanted
+        options = build_always_sample_options(wanted) if isinstance(wanted, str) else wanted
         validate_options(options)
         settings = read_export_settings(os.environ)
         exporter = SpanExporter(

@@ -49,14 +49,14 @@ def describe_termination(
         )
     for probe in _RESTARTING_PROBE_TYPES:
         killed = evidence.find_last_event("Killing", container=name, text=f"failed {probe} probe")
-        if killed is not None and _happened_during_run(killed, end):
+        if killed is not None and _happened_while_container_ran(killed, end):
             unhealthy = evidence.find_last_event(
                 "Unhealthy", container=name, text=f"{probe.capitalize()} probe"
             )
             said = "" if unhealthy is None else f": {unhealthy.message.strip()}"
             return f"the kubelet stopped it because its {probe} probe failed{said}", ""
     hook = evidence.find_last_event("FailedPostStartHook", container=name)
-    if hook is not None and _happened_during_run(hook, end):
+    if hook is not None and _happened_while_container_ran(hook, end):
         return f"the kubelet stopped it because its postStart hook failed: {hook.message}", ""
     signal = end.signal or (code - 128 if 128 < code < 160 else 0)
     text = f"it ended with exit code {code}"
@@ -83,7 +83,7 @@ def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> st
     return ""
 
 
-def _happened_during_run(event: Event, end: ContainerStateTerminated) -> bool:
+def _happened_while_container_ran(event: Event, end: ContainerStateTerminated) -> bool:
     """Returns whether the event happened during the container run whose termination state is ``end``."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
     seen = event_last_seen_time(event)

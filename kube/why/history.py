@@ -78,11 +78,11 @@ async def _find_state_before_change(
         found[revision] = at
         return at is not None and has_changed(at)
 
-    last = await _bisect_last_false(has_changed_at, int(version))
+    last = await _binary_search_last_false(has_changed_at, int(version))
     return UnboundPodState(found[last], str(last)) if last in found else None
 
 
-async def _bisect_last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
+async def _binary_search_last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
     """Returns the largest number below ``end`` for which ``holds`` is false, or 0. ``holds`` must be true for
     all larger numbers up to ``end``.
     """

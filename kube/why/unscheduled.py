@@ -43,7 +43,7 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
         yield Finding("NotScheduled", f"The scheduler does not consider the pod yet: {why}.")
         return
     node = pod.status.nominated_node_name
-    if node and (condition is None or _has_pvc_selected_node(evidence, node)):
+    if node and (condition is None or _is_node_selected_by_unbound_pvc(evidence, node)):
         for name, claim in evidence.claims.items():
             yield from _explain_pvc(evidence, name, claim)
         yield Finding(
@@ -77,7 +77,7 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
     yield Finding(condition.reason, condition.message)
 
 
-def _has_pvc_selected_node(evidence: PodEvidence, node: str) -> bool:
+def _is_node_selected_by_unbound_pvc(evidence: PodEvidence, node: str) -> bool:
     """Returns whether this node is the selected node of one of the pod's unbound PVCs."""
     return any(
         claim is not None

@@ -185,7 +185,7 @@ async def test_keys_can_be_added_for_later_and_come_in_the_order_of_their_times(
 async def test_a_failure_is_tried_again_under_the_rate_limit_with_its_cause(system, clock):
     reconciler = Recorder(a=[ValueError("first"), ValueError("second"), Result()])
     ref = controller(system, reconciler)
-    with because(system.causes.new_root("PUT deployment")):
+    with because(system.causes.create_root_cause("PUT deployment")):
         ref.tell("a")
         await settle()
         assert reconciler.calls == ["a"]
@@ -279,10 +279,10 @@ async def test_a_reconcile_has_the_newest_cause_of_its_key(system):
     reconciler = Noting()
     ref = controller(system, reconciler)
     for name in ("apply", "scale"):
-        with because(system.causes.new_root(name)):
+        with because(system.causes.create_root_cause(name)):
             ref.tell("a")
     await settle()
-    with because(system.causes.new_root("delete")):
+    with because(system.causes.create_root_cause("delete")):
         ref.tell("a")
     await settle()
     reconciler.gates["a"].set()

@@ -30,7 +30,7 @@ from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.log import WalOptions
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
-from kube.store.wal.syncer import InlineSyncer
+from kube.store.wal.syncer import InlineIoExecutor
 from tests.store.waiting import until
 from tests.store.wal.conftest import MemoryDisk
 
@@ -79,8 +79,8 @@ def in_memory(disks: list[MemoryDisk]) -> StoreDirectory:
         )
         for member, disk in zip(members, disks, strict=True)
     }
-    syncers = {member: InlineSyncer() for member in members}
-    return StoreDirectory(1, storages, syncers, InlineSyncer(), path="memory")
+    syncers = {member: InlineIoExecutor() for member in members}
+    return StoreDirectory(1, storages, syncers, InlineIoExecutor(), path="memory")
 
 
 async def fill(store: LocalStore, prefix: bytes, count: int) -> None:
@@ -204,7 +204,7 @@ async def test_a_full_disk_accepts_deletions_also_after_a_restart() -> None:
         assert (await world.store.delete_range(b"f0")).deleted == 1
     storage = WalStorage.open(disk, WalIdentity(1, 1), random.Random(1), OPTIONS)
     disk.free = min(disk.free, 3_000)
-    async with running(StoreDirectory(1, {1: storage}, {1: InlineSyncer()}, InlineSyncer())) as world:
+    async with running(StoreDirectory(1, {1: storage}, {1: InlineIoExecutor()}, InlineIoExecutor())) as world:
         assert await fill_the_disk(world.store) == 0
         assert (await world.store.delete_range(b"f", b"g")).deleted == written - 1
 
@@ -282,7 +282,7 @@ async def test_a_member_that_crashes_while_it_settles_comes_back_with_what_was_a
         assert await world.store.hash_kv() == before
 
 
-class SlowSyncer(InlineSyncer):
+class SlowSyncer(InlineIoExecutor):
     """A disk whose operations are slow for as long as the test wants."""
 
     def __init__(self) -> None:

@@ -251,5 +251,5 @@ def test_the_quick_check_of_a_selector_changes_no_result(wanted, others, operato
     selector = LabelSelector(match_labels=wanted, match_expressions=expressions)
     for held in (more, wanted, {**wanted, **others}, {**more, **wanted}):
         expected = labels.parse_selector_or_match_nothing(selector).matches(held)
-        assert labels.labels_match_stored_selector(selector, held) is expected
+        assert labels.matches_if_selector_is_valid(selector, held) is expected
         assert operator == "Like" or labels.matches_without_validation(selector, held) is expected

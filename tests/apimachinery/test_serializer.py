@@ -12,7 +12,7 @@ from kube.api import types
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery import serializer
 from kube.apimachinery.json.body_limits import MAX_DEPTH, enforce_body_limits
-from kube.apimachinery.json.shapes import StructShape, shape_for_type
+from kube.apimachinery.json.shapes import GoStructDecoder, go_decoder_for_type
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -376,8 +376,8 @@ def test_every_api_type_has_a_shape(module):
     kinds = [kind for kind in vars(loaded).values() if isinstance(kind, type) and issubclass(kind, ApiStruct)]
     assert kinds
     for kind in kinds:
-        shape = shape_for_type(kind)
-        assert isinstance(shape, StructShape)
+        shape = go_decoder_for_type(kind)
+        assert isinstance(shape, GoStructDecoder)
         assert set(shape.fields) == {field.encode_name for field in msgspec.structs.fields(kind)}
         empty = decode(kind, b"{}")
         nulls = b"{%s}" % b",".join(b'"%s":null' % name.encode() for name in shape.fields)

@@ -82,7 +82,7 @@ def test_seconds_go_there_and_back(micros):
     whole = t.time_from_unix_seconds(seconds)
     assert Time(whole) == whole
     assert t.to_seconds(whole) == seconds // 1
-    micro = t.micro_from_seconds(seconds)
+    micro = t.micro_time_from_unix_seconds(seconds)
     assert MicroTime(micro) == micro
     assert t.to_seconds(micro) == pytest.approx(seconds, abs=2e-6, rel=1e-15)
 
@@ -108,7 +108,7 @@ def test_equal_seconds_are_one_object_and_the_fraction_is_cut():
 )
 def test_years_have_four_digits_and_no_moment_is_beyond_them(seconds, written):
     assert t.time_from_unix_seconds(seconds) == f"{written}Z"
-    assert t.micro_from_seconds(seconds) == f"{written}.000000Z"
+    assert t.micro_time_from_unix_seconds(seconds) == f"{written}.000000Z"
 
 
 @pytest.mark.parametrize(

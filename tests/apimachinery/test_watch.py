@@ -6,7 +6,7 @@ from kube.base.cause import CauseFactory
 
 def test_an_event_is_equal_by_its_parts_and_cannot_change():
     pod = Pod()
-    cause = CauseFactory().new_root("create")
+    cause = CauseFactory().create_root_cause("create")
     event = WatchEvent(watch.ADDED, pod, cause)
     assert event == WatchEvent(watch.ADDED, pod, cause)
     assert event != WatchEvent(watch.MODIFIED, pod, cause)

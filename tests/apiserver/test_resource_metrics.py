@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.errors import ApiError, is_not_found, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.messages import HttpResponse
-from kube.apiserver.resource_metrics import SummaryFetcher, to_measurement
+from kube.apiserver.resource_metrics import SummaryFetcher, usage_sample_from_stats
 
 START, LATER = "2027-01-15T08:00:00Z", "2027-01-15T08:00:20Z"
 
@@ -45,7 +45,7 @@ async def test_kubelets_of_other_processes_are_asked(cpu, cores, window):
     remote = Remote(a=HttpResponse(200, report(**cpu)), b=HttpResponse(500, b"no"), c=HttpResponse(200, b"{"))
     found = await SummaryFetcher(lambda _: None, lambda: remote).fetch_summaries(["a", "b", "c", "gone"])
     assert list(found) == ["a"]
-    measurement = to_measurement(found["a"].node)
+    measurement = usage_sample_from_stats(found["a"].node)
     assert (measurement.usage, measurement.window) == ({"cpu": cores, "memory": "64Mi"}, window)
 
 

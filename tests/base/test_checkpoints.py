@@ -12,7 +12,7 @@ from kube.base.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
     Queue,
     checkpoint,
-    get_loop_scheduler,
+    get_checkpoint_scheduler,
     iter_batches_with_checkpoints,
 )
 from kube.base.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
@@ -42,7 +42,7 @@ async def steps(done: list[Any], name: object, count: int = 1, queue: Queue = "r
 @pytest.mark.parametrize(("took", "most"), [(0.22, 5), (0, STEPS)], ids=["slow steps", "clock stands still"])
 async def test_an_iteration_has_only_the_steps_that_fit_and_they_keep_their_order(took, most):
     done: list[int] = []
-    scheduler = get_loop_scheduler()
+    scheduler = get_checkpoint_scheduler()
     scheduler.stopwatch = lambda: len(done) * took * SLICE / 1e6
     found = await iterations(done, (steps(done, number) for number in range(300)))
     assert max(map(len, found)) == most
@@ -122,7 +122,7 @@ def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
     async def main() -> list[weakref.ref[Any]]:
         tasks = [asyncio.create_task(checkpoint(SLICE)) for _ in range(50)]
         await tasks[0]
-        return [weakref.ref(asyncio.get_running_loop()), weakref.ref(get_loop_scheduler())]
+        return [weakref.ref(asyncio.get_running_loop()), weakref.ref(get_checkpoint_scheduler())]
 
     references = asyncio.run(main())
     gc.collect()

@@ -65,7 +65,7 @@ def test_all_loggers_are_below_kube(caplog, name, full):
 def test_the_cause_is_bound_into_every_line(caplog):
     causes = CauseFactory()
     with caplog.at_level(logging.INFO, logger="kube"):
-        with because(causes.new_root("apply")), because(causes.create_cause("PodBound")):
+        with because(causes.create_root_cause("apply")), because(causes.create_cause("PodBound")):
             get_logger("kubelet").info("starts")
         get_logger("kubelet").info("idles")
     assert [record.fields.get("cause") for record in caplog.records] == ["PodBound[c2] < apply[c1]", None]

@@ -116,7 +116,7 @@ async def test_a_call_has_the_cause_of_whoever_armed_it():
         timers = TimerScheduler(clock, owner)
         seen = []
         timers.call_later(1, lambda: seen.append(CURRENT.get()))
-        with because(CauseFactory().new_root("apply")) as cause:
+        with because(CauseFactory().create_root_cause("apply")) as cause:
             timers.call_later(2, lambda: seen.append(CURRENT.get()))
         await settle()
         clock.advance(2)

@@ -21,7 +21,7 @@ import pytest
 
 from kube import Client
 from kube.api.types.core_v1 import Namespace
-from kube.base.processes import process_identity
+from kube.base.processes import unique_process_id
 from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
@@ -64,7 +64,7 @@ def listed(run: Run) -> dict[str, str]:
 
 def kill(pid: int) -> None:
     os.kill(pid, signal.SIGKILL)
-    while process_identity(pid):
+    while unique_process_id(pid):
         time.sleep(0.01)
 
 
@@ -85,7 +85,7 @@ def test_two_clusters_have_their_own_names_and_kubeconfigs(run: Run, tmp_path: P
 
     assert run("down").stdout == 'Stopped the cluster "default".\n'
     assert listed(run) == {"default-2": "running"}
-    assert process_identity(first["pid"]) == ""
+    assert unique_process_id(first["pid"]) == ""
 
 
 def test_the_flag_for_the_test_bench_turns_its_commands_on(run: Run) -> None:
@@ -180,7 +180,7 @@ def test_no_process_but_the_clusters_own_is_ended(run: Run, tmp_path: Path) -> N
     try:
         said(process, "taken")
         folder = tmp_path / ".kube" / "kube-actors"
-        facts = {"name": "dev", "pid": process.pid, "process": process_identity(process.pid)}
+        facts = {"name": "dev", "pid": process.pid, "process": unique_process_id(process.pid)}
         (folder / "dev").mkdir()
         (folder / "dev" / "cluster.json").write_text(json.dumps(facts))
         assert run("down", "dev").stdout == 'The cluster "dev" had already stopped.\n'

@@ -21,7 +21,7 @@ import pytest
 
 from kube import Client
 from kube.api.resources import build_builtin_resource_table
-from kube.dashboard.objects import listable_resources, table_path
+from kube.dashboard.objects import listable_resources, resource_list_url_path
 from kube.dashboard.server import Dashboard
 from tests.apiserver.test_secrecy import CANARY, NEEDLES, SECRETS
 from tests.cli.commands import leaf_commands
@@ -190,7 +190,7 @@ def up(machine: Machine) -> str:
     texts = [(machine.home / name).read_text() for name in (".kube/kube-actors/default/log", "audit")]
     passed_on = "/version", "/api/v1/nodes/node-0", "/api/v1/namespaces/default/pods/web", "/api/v1/events"
     script = f'/logs":"cannot log in with {CANARY}"'  # the pod's own annotation is no Secret
-    tables = map(table_path, listable_resources(build_builtin_resource_table({})))
+    tables = map(resource_list_url_path, listable_resources(build_builtin_resource_table({})))
     headers = {"Authorization": f"Bearer {token}", "Accept": f"{TABLE}, application/json"}
     for path in (*map("".join, pages.items()), "/", *passed_on, *tables):
         with urlopen(Request(address + path, headers=headers)) as page:

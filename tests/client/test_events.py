@@ -23,9 +23,9 @@ from kube.client.event_broadcaster import (
 from kube.client.events import (
     EventCorrelator,
     EventNameGenerator,
+    build_event_count_patch,
     build_event_template,
     build_object_reference,
-    build_repeat_patch,
     is_repeated_event,
     make_event,
 )
@@ -104,7 +104,7 @@ def test_events_with_an_action_are_counted_in_a_series():
     assert first.event_time == second.event_time == "1970-01-01T00:00:10.250000Z"
     assert (first.series, is_repeated_event(first), is_repeated_event(second)) == (None, False, True)
     assert second.metadata.name == first.metadata.name
-    assert build_repeat_patch(second) == {
+    assert build_event_count_patch(second) == {
         "series": {"count": 2, "lastObservedTime": "1970-01-01T00:00:20.500000Z"}
     }
 

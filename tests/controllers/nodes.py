@@ -8,7 +8,7 @@ from running import held
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import micro_from_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig
 from kube.controllers.nodelifecycle.zones import EvictionRates
 
@@ -20,7 +20,7 @@ QUICK = NodeLifecycleConfig(
 
 async def heartbeat(cluster: Any, name: str) -> None:
     lease = await held(cluster, Lease, name, "kube-node-lease")()
-    spec = LeaseSpec(renew_time=micro_from_seconds(cluster.clock.now()))
+    spec = LeaseSpec(renew_time=micro_time_from_unix_seconds(cluster.clock.now()))
     if lease is None:
         metadata = ObjectMeta(name=name, namespace="kube-node-lease")
         await cluster.client.create(Lease(metadata=metadata, spec=spec))

@@ -67,12 +67,12 @@ async def rig() -> AsyncIterator[Rig]:
 @pytest.fixture
 async def machine(real_node, tmp_path):
     """The namespaces of a node, which end with the test."""
-    from kube.cri.machine import MachineError, NodeLinuxNamespaces
+    from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 
     machine = NodeLinuxNamespaces("node-1", tmp_path / "node")
     try:
         await machine.start()
-    except MachineError as error:
+    except NodeCommandError as error:
         refuse(error)
     try:
         yield machine

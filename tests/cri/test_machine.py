@@ -13,8 +13,8 @@ import pytest
 if sys.platform != "linux":
     pytest.skip("only Linux has namespaces", allow_module_level=True)
 
-from kube.base.processes import process_identity
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.base.processes import unique_process_id
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.node_folder import NodeDirectoryRoot
 from tests.cri.leftovers import groups
 from tests.store.waiting import until
@@ -60,9 +60,9 @@ async def test_a_machine_has_its_own_name_processes_and_network(machine):
 
 
 async def test_a_failed_program_is_reported_with_its_last_words(machine):
-    with pytest.raises(MachineError, match=r"^nothing here$"):
+    with pytest.raises(NodeCommandError, match=r"^nothing here$"):
         await machine.run("sh", "-c", "echo first >&2; echo nothing here >&2; exit 3")
-    with pytest.raises(MachineError, match=r"^sh has failed with exit code 3$"):
+    with pytest.raises(NodeCommandError, match=r"^sh has failed with exit code 3$"):
         await machine.run("sh", "-c", "exit 3")
 
 
@@ -96,7 +96,7 @@ async def test_this_process_serves_and_connects_inside_the_networks_of_node_and_
             assert await reader.read() == namespace.encode() + b"!\n"
             writer.close()
             await writer.wait_closed()
-    with pytest.raises(MachineError, match="No such file or directory"):
+    with pytest.raises(NodeCommandError, match="No such file or directory"):
         await machine.open_socket(namespace="/run/netns/absent")
 
 
@@ -138,7 +138,7 @@ async def test_the_next_cluster_removes_what_a_killed_machine_has_left(real_node
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     old = tmp_path / "kube-nodes-old"
     process, pid = await host_process(old / "node-1", "")
-    (old / "process").write_text(process_identity(process.pid))
+    (old / "process").write_text(unique_process_id(process.pid))
     killed = NodeLinuxNamespaces("node-1", old / "node-1")
     os.kill(pid, signal.SIGKILL)
     process.kill()

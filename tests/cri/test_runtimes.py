@@ -9,7 +9,7 @@ from kube.actors.cluster.config import ClusterConfig
 from kube.cli.flags import options
 from kube.cli.up.command import up
 from kube.cri import runtimes
-from kube.cri.host.finding import HostFinding
+from kube.cri.host.finding import HostCheckResult
 from kube.cri.interface import RuntimeUnavailableError
 from kube.cri.runtimes import AUTO, RuntimeCheckResult, RuntimeChoice, choose_runtime
 
@@ -21,7 +21,7 @@ def reasons(monkeypatch):
 
     async def examine(name, folder):
         return RuntimeCheckResult(
-            not given[name], HostFinding(given[name], "Install it", "apt-get install it")
+            not given[name], HostCheckResult(given[name], "Install it", "apt-get install it")
         )
 
     monkeypatch.setattr(runtimes, "check_runtime", examine)

@@ -49,7 +49,7 @@ def save(archive: Path) -> None:
 async def test_commands(page: str, home: Path) -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
         refuse("these pages are for root")
-    from kube.cri.machine import MachineError, NodeLinuxNamespaces
+    from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 
     environment = {
         **os.environ,
@@ -79,7 +79,7 @@ async def test_commands(page: str, home: Path) -> None:
                 while True:
                     try:
                         output = await host.run("bash", stdin=script, env=environment, cwd=REPOSITORY)
-                    except MachineError as error:
+                    except NodeCommandError as error:
                         printed = str(error)
                     else:
                         if shows(printed := output.decode(), expected):

@@ -112,7 +112,7 @@ class Host:
 
 @pytest.fixture
 async def hosts(real_node: None, tmp_path: Path) -> AsyncIterator[tuple[Host, Host]]:
-    from kube.cri.machine import MachineError, NodeLinuxNamespaces
+    from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 
     server = NodeLinuxNamespaces("server", tmp_path / "server")
     worker = NodeLinuxNamespaces("worker", tmp_path / "worker", within=server)
@@ -144,7 +144,7 @@ async def hosts(real_node: None, tmp_path: Path) -> AsyncIterator[tuple[Host, Ho
         # It shows which address is the server's own.
         await server.run("ip", "route", "add", "default", "via", WORKER)
         yield hosts
-    except MachineError as error:
+    except NodeCommandError as error:
         refuse(error)
     finally:
         for host in reversed(hosts):

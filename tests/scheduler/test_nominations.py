@@ -14,9 +14,9 @@ def test_after_hiding_no_nomination_counts():
     first, second = pod("first", priority=5), pod("second", priority=5)
     for each in (first, second):
         nominations.put(each, "a")
-    nominations.apply_nominations_visible_to_pod(first)
+    nominations.assume_nominations_pod_must_respect(first)
     assert len(cache.columns.pods[0]) == 1
     nominations.remove_all_from_cache()
     assert not cache.columns.pods[0]
-    nominations.apply_nominations_visible_to_pod(pod("third", priority=5))
+    nominations.assume_nominations_pod_must_respect(pod("third", priority=5))
     assert len(cache.columns.pods[0]) == 2

@@ -66,7 +66,7 @@ MUTANTS = (
     _mutant(
         "nobody-takes-the-room-of-the-victims",
         "scheduler/scheduler.py",
-        "            self.queue.recheck_gate(uid, now)\n",
+        "            self.queue.retry_gated_pod(uid, now)\n",
         "",
         "the cluster converges once faults stop: a pod gets the room that preemption has made",
     ),
@@ -448,7 +448,7 @@ MUTANTS = (
     _of_administrators(
         "released-volumes-stay",
         "controllers/volume/local_path_provisioner.py",
-        "            if volume is not None and _keys_for_released_volume(None, volume):",
+        "            if volume is not None and _queue_keys_for_released_volume(None, volume):",
         "            if False:",
         "the cluster converges once faults stop",
         controller="local-path-provisioner",
@@ -553,7 +553,7 @@ MUTANTS = (
     _mutant(
         "room-of-ended-pods-stays-taken",
         "kubelet/pods/worker.py",
-        "        self._node.release_pod(uid)\n",
+        "        self._node.release_pod_resources(uid)\n",
         "",
         "every cache equals a newly built one",
     ),

@@ -11,7 +11,7 @@ import pytest
 
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
-from kube.store.member import Input, Member, PruneCompactedBatch, Tick
+from kube.store.member import Input, Member, PruneCompactedRevisions, Tick
 from tests.clock import FakeClock
 
 
@@ -59,7 +59,7 @@ class Cluster:
         """The messages in its mailbox are lost."""
         member = self.members.pop(voter)
         self.mailboxes.pop(voter)
-        self.store.front.member_stopped(member)
+        self.store.front.on_member_stopped(member)
 
     async def settle(self) -> None:
         for _ in range(50):
@@ -69,7 +69,7 @@ class Cluster:
         for _ in range(count):
             for voter, member in tuple(self.members.items()):
                 if voter not in self.paused and self.members.get(voter) is member:
-                    member.handle([Tick(), PruneCompactedBatch()])
+                    member.handle([Tick(), PruneCompactedRevisions()])
             await self.settle()
 
     async def until(self, condition: Callable[[], bool], ticks: int = 200) -> None:

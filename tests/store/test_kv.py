@@ -56,7 +56,7 @@ ERRORS: dict[type[errors.StoreError], tuple[tuple[object, ...], str, str]] = {
     errors.DiskFullError: (("/data",), "RESOURCE_EXHAUSTED", "mvcc: database space exceeded"),
     errors.BadLeaderTransfereeError: ((1,), "FAILED_PRECONDITION", "bad leader transferee"),
     errors.UnhealthyClusterError: ((), "UNAVAILABLE", "unhealthy cluster"),
-    errors.NotEnoughStartedError: (
+    errors.NotEnoughStartedMembersError: (
         (),
         "FAILED_PRECONDITION",
         "re-configuration failed due to not enough started members",

@@ -21,7 +21,7 @@ from kube.store.raft.messages import (
 from kube.store.transport import Inbox
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import WalStorage, build_bootstrap_snapshot
-from kube.store.wal.syncer import InlineSyncer
+from kube.store.wal.syncer import InlineIoExecutor
 from tests.clock import FakeClock
 from tests.store.wal.conftest import SMALL, MemoryDisk
 
@@ -75,7 +75,7 @@ class World:
     async def do(self, *inputs: object) -> list[Message]:
         """Returns the number of sent messages."""
         if self.member.handle(inputs):  # type: ignore[arg-type]
-            await fsync_and_resume_member(self.member, InlineSyncer())
+            await fsync_and_resume_member(self.member, InlineIoExecutor())
         return self.wire.taken()
 
     async def lead(self) -> None:
@@ -104,7 +104,7 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
     assert world.member.handle([APPEND])
     assert world.wire.taken() == []
     assert world.member.applied_index == 0
-    await fsync_and_resume_member(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineIoExecutor())
     assert [type(message) for message in world.wire.taken()] == [AppendResponse]
     assert world.member.machine.kv.live[b"k"].value == b"v"
 
@@ -112,7 +112,7 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
 async def test_a_vote_is_on_disk_before_it_is_sent(world: World) -> None:
     assert world.member.handle([RequestVote(1, 3, 1, 0, 0)])
     assert world.wire.taken() == []
-    await fsync_and_resume_member(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineIoExecutor())
     assert [(message.to, message.rejected) for message in world.wire.taken()] == [(3, False)]  # type: ignore[union-attr]
     after = WalStorage.open(world.disk.copy(), WalIdentity(1, 1), random.Random(1), SMALL)
     assert (after.hard_state.term, after.hard_state.vote) == (1, 3)
@@ -124,7 +124,7 @@ async def test_a_leader_sends_its_appends_while_its_own_disk_syncs(world: World)
     proposal = world.proposal(b"k")
     assert world.member.handle([proposal])
     assert {message.to for message in world.wire.taken() if type(message) is AppendEntries} == {2, 3}
-    await fsync_and_resume_member(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineIoExecutor())
     assert not proposal.future.done()
     await world.do(AppendResponse(1, 2, 1, world.storage.last_index()))
     assert (await proposal.future).revision == 2
@@ -138,7 +138,7 @@ async def test_committed_entries_do_not_wait_for_new_ones(world: World) -> None:
     assert world.member.handle([committed, second])
     assert first.future.done()
     assert not second.future.done()
-    await fsync_and_resume_member(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineIoExecutor())
 
 
 async def test_one_sync_covers_all_entries_that_arrived_during_another_one() -> None:

@@ -19,7 +19,7 @@ from kube.store.requests import (
     LeaseRevokeRequest,
     OptimisticDelete,
     OptimisticPut,
-    estimate_growth,
+    estimate_added_bytes,
 )
 
 Make = Callable[..., Awaitable[Any]]
@@ -43,7 +43,7 @@ BIG = bytes(1000)
     ],
 )
 def test_the_estimated_growth_of_a_request(request_: Any, wanted: int) -> None:
-    assert estimate_growth(request_) == wanted
+    assert estimate_added_bytes(request_) == wanted
 
 
 REQUESTS = [

@@ -17,7 +17,7 @@ from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.kubeconfig import write
 from kube.kubelet.config import KubeletConfig
-from kube.tracing.configuration import options_for_all_requests
+from kube.tracing.configuration import build_always_sample_options
 from tests.e2e.harness import REPOSITORY, Kubectl, kubectls, missing
 from tests.tracing.collector import Collector, Span
 
@@ -82,7 +82,7 @@ async def test_a_node_in_another_process_is_in_the_trace(collector: Collector):
         Cluster(nodes=0, listen=("127.0.0.1", 0), tracing=collector.url) as cluster,
         AsyncExitStack() as stack,
     ):
-        own = create_cause_factory(options_for_all_requests(collector.url), SystemClock(), stack)
+        own = create_cause_factory(build_always_sample_options(collector.url), SystemClock(), stack)
         transport = HTTPTransport(cluster.kubeconfig().connection(), tracer=own.tracer)
         stack.push_async_callback(transport.aclose)
         async with ActorSystem(causes=own) as system:

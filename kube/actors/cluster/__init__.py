@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from kube.base.aliases import build_legacy_getattr
+from kube.base.aliases import build_moved_module_getattr
 
 if not TYPE_CHECKING:
-    __getattr__ = build_legacy_getattr(__name__)
+    __getattr__ = build_moved_module_getattr(__name__)

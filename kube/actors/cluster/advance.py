@@ -108,7 +108,7 @@ class _ClusterIdleDetector:
     async def wait_until_idle(self, turns: int) -> None:
         """Run the timers that are due, and wait until the work that follows from them is done."""
         while True:
-            self._clock.run_due()
+            self._clock.run_due_timers()
             self._quiet = 0
             while self._ready and self._quiet < turns:
                 self._quiet += 1

@@ -205,19 +205,20 @@ class ClusterApiServer:
             aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
-            unscripted=None if config.listen is None else self._find_unscripted_images,
+            unscripted=None if config.listen is None else self._images_without_simulation_rule,
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,
             encryption=config.encryption,
         )
 
-    def _find_unscripted_images(self, pod: Pod) -> list[str]:
-        from kube.kubelet.simulated.pod_rules import find_unscripted_containers  # noqa: PLC0415  # only Helm tests need it
+    def _images_without_simulation_rule(self, pod: Pod) -> list[str]:
+        from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour  # noqa: PLC0415  # only Helm tests need it
 
         script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
         images = {
-            each.image for each in find_unscripted_containers(pod, () if script is None else script.pods)
+            each.image
+            for each in find_containers_without_behaviour(pod, () if script is None else script.pods)
         }
         return sorted(each for each in images if not has_rule(programs, each))
 

@@ -21,7 +21,7 @@ from kube.actors.cluster.components import (
     load_scheduler_configuration,
 )
 from kube.actors.cluster.config import ClusterConfig, merge_snapshot_settings
-from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
+from kube.actors.cluster.nodes import ClusterNodes, describe_container_runtime
 from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.actors.cluster.readiness import is_leader_election_request, wait_until_usable
 from kube.actors.cluster.registration import register_control_plane_instance
@@ -185,10 +185,10 @@ class Cluster:
             session=self._session,
             find_kubelet=self._find_kubelet,
             documents={} if scheduler is None else {"/configz": scheduler.to_configz_json()},
-            routes=self._build_test_bench_routes() if config.test_bench else None,
+            routes=self._build_test_control_routes() if config.test_bench else None,
         )
         assert self.loopback.instance is not None
-        with self._steps.observe_requests(self.loopback.instance):
+        with self._steps.track_failed_requests(self.loopback.instance):
             await self._start_components_and_nodes(system, store, rng)
         if (instance := self.loopback.instance) is not None:
             self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
@@ -198,7 +198,7 @@ class Cluster:
     async def _on_store_opened(self, store: Store) -> None:
         """A hook for subclasses, called after the store is opened and before the API server starts."""
 
-    def _build_test_bench_routes(self) -> Routes:
+    def _build_test_control_routes(self) -> Routes:
         from kube.apiserver.testbench import routes  # noqa: PLC0415  # most clusters don't serve them
 
         async def dump_snapshot() -> bytes:
@@ -375,7 +375,7 @@ class Cluster:
         ""). If nodes use different runtimes, the name includes node counts: ``2 simulated, 1 oci``.
         """
         if self._machines is None:
-            return describe_runtime(self.config, self.config.node_configs(), {})
+            return describe_container_runtime(self.config, self.config.node_configs(), {})
         return self._machines.runtime
 
     def _find_kubelet(self, node: str) -> KubeletStreamingAPI | None:
@@ -413,12 +413,12 @@ class Cluster:
         """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
         from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # only tests need it
 
-        return Faults(self._require_interceptor(), self.loopback.resources, self._clock)
+        return Faults(self._require_request_interceptor(), self.loopback.resources, self._clock)
 
     @property
     def requests(self) -> RequestLog:
         """A log of the most recent requests made over HTTPS or through ``client``."""
-        return self._require_interceptor().requests
+        return self._require_request_interceptor().requests
 
     async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
         """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and node status
@@ -428,7 +428,7 @@ class Cluster:
         from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # only tests need it
 
         _require_cluster_running(self._system)
-        await wait_until_requests_settle(self._require_interceptor(), quiet, timeout)
+        await wait_until_requests_settle(self._require_request_interceptor(), quiet, timeout)
 
     async def advance(self, duration: "Span") -> datetime:
         """Advance the cluster's clock by a number of seconds or a duration such as ``"2h"``, and return the
@@ -437,7 +437,7 @@ class Cluster:
         """
         from kube.actors.cluster.advance import advance_clock, require_clock_jump_support  # noqa: PLC0415  # only tests need it
 
-        self._require_interceptor()
+        self._require_request_interceptor()
         require_clock_jump_support(self.config, self.nodes, self.loopback)
         return await advance_clock(
             self._clock, lambda: _require_cluster_running(self._guard), self.loopback, duration
@@ -455,7 +455,7 @@ class Cluster:
             self.system.clock.now(),
         )
 
-    def _require_interceptor(self) -> ApiRequestInterceptor:
+    def _require_request_interceptor(self) -> ApiRequestInterceptor:
         if self.config.test_bench is False:
             raise RuntimeError("this cluster has no test bench: leave out test_bench=False")
         return self.loopback.interceptor
@@ -527,7 +527,7 @@ class Cluster:
         Raises KeyError for an unknown node.
         """
         machines = _require_cluster_running(self._machines)
-        if kind == "power" and (config := machines.get_killed_config(name)) is not None:
+        if kind == "power" and (config := machines.get_killed_node_config(name)) is not None:
             await self.add_node(config)
             await return_to_service(self.reader, name)
         else:

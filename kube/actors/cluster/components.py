@@ -24,7 +24,7 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.controllers.framework.interface import Controller, Environment
 from kube.controllers.initializers import ControllerSettings, controller_factories
-from kube.kubelet.config import NeverFailingNodeConfig
+from kube.kubelet.config import AlwaysHealthyNodeConfig
 
 if TYPE_CHECKING:
     from kube.autoscaler.provider import CloudProvider
@@ -111,7 +111,7 @@ class ClusterComponents:
         from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # envtest's cluster needs no NumPy
 
         found = self._scheduler_configuration
-        options = {} if found is None else found.to_actor_kwargs()
+        options = {} if found is None else found.to_scheduler_kwargs()
         resources = stored_resources_table(self._api.features)
         return SchedulerActor(transport, resources=resources, detector=self.detector, **options)
 
@@ -129,7 +129,7 @@ class ClusterComponents:
                 node_monitor_period=config.node_monitor_period,
                 node_monitor_grace_period=config.node_monitor_grace_period,
                 steady_nodes=frozenset(
-                    each.node_name for each in nodes if isinstance(each, NeverFailingNodeConfig)
+                    each.node_name for each in nodes if isinstance(each, AlwaysHealthyNodeConfig)
                 ),
                 namespace_deletion_delay=config.get_namespace_deletion_delay(),
                 machines=self._machines,

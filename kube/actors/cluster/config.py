@@ -295,7 +295,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         self._validate_node_groups()
         self._validate_api_server_settings()
         self._validate_published_ports()
-        self._check_host_images()
+        self._validate_host_images_setting()
         for runtime in self.runtimes():
             if runtime not in RUNTIMES:
                 raise ValueError(f"runtime is one of {', '.join(RUNTIMES)}, not {runtime!r}")
@@ -329,9 +329,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
             names.validate_plugin_names(self.enable_admission_plugins, self.disable_admission_plugins)
         if self.service_cluster_ip_range != DEFAULT_CIDR:
-            self._check_service_ranges()
+            self._validate_service_cidrs()
 
-    def _check_service_ranges(self) -> None:
+    def _validate_service_cidrs(self) -> None:
         try:
             ranges = [
                 ip_network(each.strip(), strict=False) for each in self.service_cluster_ip_range.split(",")
@@ -362,7 +362,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_DEFAULT_IPV6_POD_CIDR}")
 
-    def _check_host_images(self) -> None:
+    def _validate_host_images_setting(self) -> None:
         if self.host_images:
             from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # rarely needed
 
@@ -446,7 +446,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             return self.namespace_deletion_delay
         return 0.0 if self.listen is None else 5.0
 
-    def control_plane_location(self) -> str:
+    def stable_control_plane_id(self) -> str:
         """Return a string that identifies this control plane across restarts."""
         if self.store is None:
             return IN_STORE_PROCESS

@@ -24,7 +24,7 @@ async def take_snapshot(
     config: ClusterConfig, store: Store, api: ClusterApiServer, machines: ClusterNodes, now: float
 ) -> Snapshot:
     """Implements ``Cluster.snapshot``. Raises StoreError."""
-    running, killed = map(_switch_configs_to_simulated_runtime, machines.list_running_and_killed())
+    running, killed = map(_switch_configs_to_simulated_runtime, machines.running_and_killed_node_configs())
     settings = InheritedClusterSettings(
         **{
             name: to_builtins(getattr(config, name), enc_hook=enc_hook)

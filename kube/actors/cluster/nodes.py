@@ -72,7 +72,7 @@ class ClusterNodes:
         self._loopback = api.loopback
         self._access = api.get_url_and_ca
         self._transport = transport
-        self._programs = _create_host_programs(config, system, api)
+        self._programs = _create_host_program_runner(config, system, api)
         self._containers: ContainerNodeFactory | None = None
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
@@ -97,9 +97,9 @@ class ClusterNodes:
         """The labels of the Nodes restored from a snapshot, by node name. Failure injection selects nodes by
         label, and a kubelet configuration built from a dump has no labels.
         """
-        self.cloud = self._make_cloud(rng) if config.autoscales else None
+        self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
-    def _make_cloud(self, rng: SeededRandom) -> "SimulatedCloudProvider":
+    def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
         from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # few clusters have an autoscaler
 
         async def start(config: KubeletConfig) -> None:
@@ -128,7 +128,7 @@ class ClusterNodes:
 
     async def recover_autoscaled_nodes(self) -> None:
         if self.cloud is not None and self._config.data_dir is not None:
-            self.cloud.recover_nodes(await self._list_with_retry(Node))
+            self.cloud.restart_autoscaled_nodes(await self._list_with_retry(Node))
 
     def allocate_initial_pod_cidrs(self) -> Iterator[str]:
         """Yields a pod CIDR for each initial node of a new cluster, as the nodeipam controller would. The
@@ -158,7 +158,7 @@ class ClusterNodes:
         runtime = config.runtime or self._config.runtime
         if runtime == RUNTIMES[0]:
             return shared.create_node(config)
-        return await self._ensure_container_nodes().create_node(config, shared, runtime, self._system)
+        return await self._ensure_container_node_factory().create_node(config, shared, runtime, self._system)
 
     def default_config(self, name: str) -> KubeletConfig:
         """Returns the configuration for an additional node, with an unused IP address. Raises ValueError if
@@ -177,13 +177,13 @@ class ClusterNodes:
         node = self._killed[name] = self._nodes.pop(name)
         await node.kill()
 
-    def get_killed_config(self, name: str) -> KubeletConfig | None:
+    def get_killed_node_config(self, name: str) -> KubeletConfig | None:
         """Returns the configuration of a node stopped by ``kill_node``, or None if it was not killed or is
         running again.
         """
         return self._killed[name].config if name in self._killed and name not in self._nodes else None
 
-    def list_running_and_killed(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
+    def running_and_killed_node_configs(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
         """Returns the configurations of the running nodes and of the killed nodes. KWOK nodes are excluded,
         because their controller starts them.
         """
@@ -191,7 +191,7 @@ class ClusterNodes:
         running = [
             node.config for name, node in self._nodes.items() if not (fakes and fakes.has_kubelet(name))
         ]
-        return running, list(filter(None, map(self.get_killed_config, self._killed)))
+        return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
 
     async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
         """Prepares nodes restored from a snapshot so that they start with the containers of their pods
@@ -239,7 +239,7 @@ class ClusterNodes:
                 self._kwok_servers,
                 lambda: self.shared,
                 default_node_config,
-                killed=self.get_killed_config,
+                killed=self.get_killed_node_config,
             )
         return self._fakes
 
@@ -253,7 +253,7 @@ class ClusterNodes:
                     self._nodes[name], simulation.failures, self._rng, self._labels.get(name)
                 )
 
-    def _ensure_container_nodes(self) -> "ContainerNodeFactory":
+    def _ensure_container_node_factory(self) -> "ContainerNodeFactory":
         if self._containers is None:
             from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # most clusters are simulated
             from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # as above
@@ -294,7 +294,7 @@ class ClusterNodes:
 
     @property
     def runtime(self) -> tuple[str, str]:
-        return describe_runtime(
+        return describe_container_runtime(
             self._config, self.configs, {} if self._containers is None else self._containers.choices
         )
 
@@ -319,7 +319,7 @@ class ClusterNodes:
                 await self._programs.aclose()
 
 
-def _create_host_programs(
+def _create_host_program_runner(
     config: ClusterConfig, system: ActorSystem, api: ClusterApiServer
 ) -> "HostProgramRunner | None":
     if not config.programs:
@@ -329,7 +329,7 @@ def _create_host_programs(
     return HostProgramRunner(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
 
 
-def describe_runtime(
+def describe_container_runtime(
     cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
 ) -> tuple[str, str]:
     """Implements ``Cluster.runtime``. ``choices`` maps ``auto`` to the chosen runtime and the reason."""

@@ -7,12 +7,12 @@ from functools import partial
 from typing import Final
 
 from kube.actors.cluster.config import ClusterConfig
-from kube.actors.elected import LeaderElectionSettings, new_identity
+from kube.actors.elected import LeaderElectionSettings, new_leader_election_identity
 from kube.apiserver.coordination.control_planes import ControlPlaneRegistration, ControlPlaneRegistry
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.processes import process_identity
+from kube.base.processes import unique_process_id
 from kube.kubelet.config import KubeletConfig, parse_generated_node_number
 from kube.store.kv import Store, prefix_end
 
@@ -27,19 +27,19 @@ async def register_control_plane_instance(
     rng: SeededRandom,
 ) -> tuple[Sequence[KubeletConfig], LeaderElectionSettings | None]:
     """Return this control plane's node configurations and its leader election settings (None for no election)."""
-    identity = new_identity(rng.fork("identity"))
+    identity = new_leader_election_identity(rng.fork("identity"))
     configs = config.node_configs()
     predecessors: tuple[str, ...] = ()
     if config.may_have_existing_data:
-        process = process_identity() if config.clock is None else ""
+        process = unique_process_id() if config.clock is None else ""
         me = ControlPlaneRegistration(
-            identity=identity, place=config.control_plane_location(), process=process
+            identity=identity, place=config.stable_control_plane_id(), process=process
         )
         wanted = len(config.runtimes_by_node_index())
         entered = await ControlPlaneRegistry(store, session, clock).register(
             me, wanted, partial(_read_node_numbers, store)
         )
-        configs = config.node_configs(entered.node_numbers())
+        configs = config.node_configs(entered.assigned_node_indexes())
         predecessors = entered.predecessors
     election = config.resolve_leader_election_config()
     if election is None:

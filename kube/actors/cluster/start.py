@@ -53,7 +53,7 @@ class StartupTaskRunner:
         self._subject, self._concerns, self._state = subject, concerns, state
 
     @contextmanager
-    def observe_requests(self, instance: ApiServerInstance) -> Iterator[None]:
+    def track_failed_requests(self, instance: ApiServerInstance) -> Iterator[None]:
         """Tracks the failed requests of this process's components during the ``with`` block, to find out what
         blocks a step.
         """
@@ -73,7 +73,7 @@ class StartupTaskRunner:
         while not await wait_for_task(task, CHECK_INTERVAL_SECONDS):
             self._waited += CHECK_INTERVAL_SECONDS
             if self._has_persistent_failure() or self._waited >= TIMEOUT_SECONDS:
-                return self._warn_not_ready(self._describe_delay())
+                return self._warn_not_ready(self._explain_slow_startup())
         try:
             return task.result()
         except ApiError as error:  # for example, a stored object cannot be decoded
@@ -81,7 +81,7 @@ class StartupTaskRunner:
 
     def timeout_error(self, seconds: float) -> TimeoutError:
         """Returns the error to raise when startup times out."""
-        why = self._describe_delay()
+        why = self._explain_slow_startup()
         return TimeoutError(f"{self._subject} not ready within {seconds:g} s{why and f': {why}'}")
 
     async def aclose(self) -> None:
@@ -92,7 +92,7 @@ class StartupTaskRunner:
         before, self._seen = self._seen, set(self._obstacles.find_failed_requests(self._concerns))
         return not before.isdisjoint(self._seen)
 
-    def _describe_delay(self) -> str:
+    def _explain_slow_startup(self) -> str:
         found = (
             {}
             if self._obstacles is None

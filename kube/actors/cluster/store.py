@@ -14,11 +14,11 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.etcd.client.config import Etcd3Config, parse_url
-from kube.etcd.protobuf.extra import SERVER_MODULES, require_etcd_extra
+from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
 from kube.store.config import StoreConfig
 from kube.store.kv import Store
 from kube.store.local import LocalStore
-from kube.store.wal.syncer import ThreadSyncer
+from kube.store.wal.syncer import ThreadedIoExecutor
 
 if TYPE_CHECKING:
     from kube.store.wal import directory as directories
@@ -40,7 +40,7 @@ class ClusterStore:
         self._front = AsyncExitStack()
 
     async def open(self, system: ActorSystem, rng: SeededRandom) -> Store:
-        """Raises DataDirectoryError, ListenError, EtcdURLError, MissingExtraError, SnapshotError, and StoreError
+        """Raises DataDirectoryError, ListenError, EtcdURLError, MissingGrpcDependencyError, SnapshotError, and StoreError
         when etcd cannot be reached.
         """
         given = self._config.store
@@ -57,7 +57,7 @@ class ClusterStore:
 
     async def _connect_to_external_etcd(self, given: str | Etcd3Config, clock: Clock) -> Store:
         config = parse_url(given) if isinstance(given, str) else given
-        require_etcd_extra()
+        require_grpc_dependencies()
         from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # imports grpc
 
         store = Etcd3Store(config, clock)
@@ -88,7 +88,7 @@ class ClusterStore:
         return store
 
     async def _start_etcd_server(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
-        require_etcd_extra(SERVER_MODULES)
+        require_grpc_dependencies(SERVER_MODULES)
         from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # imports protobuf
 
         server = EtcdServer(store, clock)
@@ -114,7 +114,7 @@ class ClusterStore:
         def open_in_thread() -> None:
             opened.append(directories.open_store(Path(path), self._config.replicas, rng.fork("data-dir")))
 
-        thread = ThreadSyncer("store-open")
+        thread = ThreadedIoExecutor("store-open")
         try:
             await thread.run(open_in_thread)
         except asyncio.CancelledError:

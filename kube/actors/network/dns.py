@@ -91,10 +91,11 @@ class ClusterDns(Actor[Any]):
             start_informer_for_actor(self, self._client, kind)
         if self._settings.service_ip:
             await wait_for_task(
-                self.context.tasks.start(self._publish_service(), name="publish"), _SERVICE_WRITE_WAIT_SECONDS
+                self.context.tasks.start(self._publish_kube_dns_service(), name="publish"),
+                _SERVICE_WRITE_WAIT_SECONDS,
             )
 
-    async def _publish_service(self) -> None:
+    async def _publish_kube_dns_service(self) -> None:
         """Writes the kube-dns Service. Retries on errors, so that a policy or quota that rejects it does not
         fail cluster startup.
         """
@@ -134,18 +135,18 @@ class ClusterDns(Actor[Any]):
             case WaitForDnsReady():
                 reply = self.context.defer()
                 self._waiting.append(reply)
-                self._reply_if_synced()
+                self._notify_waiters_if_synced()
                 return reply
             case ObjectChanged(to, kind, old, new) if to is self:
                 self._zone.serial = int(self.context.clock.now())
                 if old is new is None:
                     self._unsynced_kinds.discard(kind)
-                    self._reply_if_synced()
+                    self._notify_waiters_if_synced()
                 else:
                     self._handlers[kind](old, new)
         return None
 
-    def _reply_if_synced(self) -> None:
+    def _notify_waiters_if_synced(self) -> None:
         if not self._unsynced_kinds:
             waiting, self._waiting = self._waiting, []
             for reply in waiting:

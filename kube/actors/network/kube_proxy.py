@@ -132,7 +132,7 @@ class KubeProxy(Actor[Any]):
         elif kind is EndpointSlice:
             for tracker in self._trackers:
                 tracker.endpoint_slice_changed(
-                    self._redirect_api_endpoints(old), self._redirect_api_endpoints(new)
+                    self._rewrite_apiserver_endpoint_slice(old), self._rewrite_apiserver_endpoint_slice(new)
                 )
         elif kind is Node:
             self._node = self._health.node = new
@@ -143,7 +143,7 @@ class KubeProxy(Actor[Any]):
         else:
             self._service_cidrs[new.metadata.name] = new.spec.cidrs
 
-    def _redirect_api_endpoints(self, piece: EndpointSlice | None) -> EndpointSlice | None:
+    def _rewrite_apiserver_endpoint_slice(self, piece: EndpointSlice | None) -> EndpointSlice | None:
         """Rewrites the API server's EndpointSlice to point at ``api``, because its original addresses may be
         unreachable from pods.
         """
@@ -171,7 +171,7 @@ class KubeProxy(Actor[Any]):
             while self._has_changes:
                 self._has_changes = False
                 for tracker in self._trackers:
-                    await self._sync_family(tracker)
+                    await self._sync_rules_for_ip_family(tracker)
             self._backoff.reset()
             self._health.record_all_synced()
             waiting, self._waiting = self._waiting, []
@@ -185,7 +185,7 @@ class KubeProxy(Actor[Any]):
         finally:
             self._is_syncing = False
 
-    async def _sync_family(self, tracker: ChangeTracker) -> None:
+    async def _sync_rules_for_ip_family(self, tracker: ChangeTracker) -> None:
         """Syncs the proxier of one IP family. The IPv6 proxier is only created once a Service has an IPv6 address."""
         family, changes = tracker.family, tracker.pop_changes()
         if family not in self._proxiers:

@@ -27,7 +27,7 @@ from kube.actors.network.loopback_ports import (
 from kube.actors.runtime.ref import Ref
 from kube.api.helpers.services import LOAD_BALANCER, LOAD_BALANCER_FAILED, wants_load_balancer
 from kube.api.types.core_v1 import LoadBalancerIngress, LoadBalancerStatus, Service
-from kube.api.validation.checks import is_plain_ipv4, parse_ip
+from kube.api.validation.checks import is_canonical_ipv4, parse_ip
 from kube.client.events import NORMAL, WARNING, EventRecorder
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
@@ -114,7 +114,7 @@ class LoadBalancers(Controller):
     async def _open_service_ports(self, key: str, service: Service, nodes: RealNodeNetworkAccess) -> str:
         """Open all ports of the Service at one address, and return it. Raises NotYetError."""
         wanted, asked = _forwarding_targets(service), service.spec.load_balancer_ip
-        if asked and not (is_plain_ipv4(asked) and ip_address(asked).is_loopback):
+        if asked and not (is_canonical_ipv4(asked) and ip_address(asked).is_loopback):
             raise NotYetError(
                 f"spec.loadBalancerIP {asked} is not in 127.0.0.0/8; remove it, or choose such an address"
             )
@@ -142,7 +142,7 @@ class LoadBalancers(Controller):
         name, so a Service gets the same address in every run.
         """
         for own in (self._addresses.get(key, ""), *_ingress_ips(service)):
-            if is_plain_ipv4(own) and ip_address(own) in network:
+            if is_canonical_ipv4(own) and ip_address(own) in network:
                 yield own
         taken = {*self._addresses.values(), *(ip for each in self._services for ip in _ingress_ips(each))}
         first, size = crc32(key.encode()), network.num_addresses

@@ -81,7 +81,7 @@ class ClusterNetwork:
         return {HOST: str(self._host)} if self._host is not None else EMPTY_MAP
 
     async def start(self, folder: Path) -> NodeNetwork:
-        """Starts the network on the first call, and returns it. Raises MachineError or OSError."""
+        """Starts the network on the first call, and returns it. Raises NodeCommandError or OSError."""
         async with self._lock:
             if self._network is None:
                 network = NodeNetwork(

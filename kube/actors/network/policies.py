@@ -158,7 +158,7 @@ class NetworkPolicyEnforcer(Actor[Any]):
                 try:
                     await self._apply_nftables_changes([message for message, _ in waiting])
                 except RuntimeServiceError as error:
-                    self._handle_load_failure(str(error))
+                    self._on_rule_load_failed(str(error))
                     for message, reply in waiting:
                         if self._rules.is_pod_selected(message.pod):
                             reply.fail(RuntimeServiceError(str(error)))
@@ -170,7 +170,7 @@ class NetworkPolicyEnforcer(Actor[Any]):
         finally:
             self._is_loading = False
 
-    def _handle_load_failure(self, why: str) -> None:
+    def _on_rule_load_failed(self, why: str) -> None:
         """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded before."""
         if why != self._last_error:
             self._last_error = why

@@ -58,7 +58,7 @@ class SimulatedCloudProvider:
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
             self._launch_machine(group.config(name, zone, usual), draw_if_distribution(group.boot, self._rng))
 
-    def recover_nodes(self, nodes: Iterable[Node]) -> None:
+    def restart_autoscaled_nodes(self, nodes: Iterable[Node]) -> None:
         """Start the machines of the Nodes that were added in an earlier run of the cluster."""
         unused = self._unused_node_configs()
         for node in nodes:

@@ -41,9 +41,9 @@ from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.pods.table import PodWorkerTable
-from kube.kubelet.runtimes.real import RealRuntimeHelper
-from kube.kubelet.server.host import HostServer
-from kube.kubelet.stats.host_pages import HostStatsHandler
+from kube.kubelet.runtimes.real import RealContainerRuntimeHelper
+from kube.kubelet.server.host import RealNodeKubeletServer
+from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
@@ -135,7 +135,7 @@ class ContainerNodeFactory:
             name,
             NodeRuntimeOptions(
                 name=config.node_name,
-                number=self._assign_node_address_number(config.node_name),
+                number=self._allocate_node_ip_index(config.node_name),
                 root=root,
                 clock=self._system.clock,
                 images=self._images,
@@ -170,7 +170,7 @@ class ContainerNodeFactory:
             await node.listen(self._apis[-1])
         return node
 
-    def _assign_node_address_number(self, name: str) -> int:
+    def _allocate_node_ip_index(self, name: str) -> int:
         """Assigns a node the number that determines its address. If that number is taken, the next free
         number is used.
         """
@@ -302,7 +302,7 @@ class ContainerNode(KubeletNode):
         reader: ReferencedObjectReader,
         workers: PodWorkerTable,
         first_range: str,
-    ) -> tuple[NodeState, HostServer]:
+    ) -> tuple[NodeState, RealNodeKubeletServer]:
         machine, operations = self.machine, RuntimeMetrics(system.stopwatch)
         manager = ContainerManager(
             self.config, self._root, machine, client, isolate=self._wait_for_network_policies
@@ -325,10 +325,10 @@ class ContainerNode(KubeletNode):
             instrument_service(machine.images, operations.measure_call),
             ContainerProber(machine.runtime, machine.streams),
         )
-        helper = partial(RealRuntimeHelper, manager, volumes, hooks, operations)
+        helper = partial(RealContainerRuntimeHelper, manager, volumes, hooks, operations)
         state = self._create_node_state(system, client, services, helper, first_range=first_range)
         disks = PodDiskStats(manager, volumes.get_volume_path)
-        stats = HostStatsHandler(
+        stats = RealNodeStatsHandler(
             state,
             workers.pods,
             workers.iter_container_probers,
@@ -336,7 +336,7 @@ class ContainerNode(KubeletNode):
             disks=disks,
             metrics=operations.metrics,
         )
-        return state, HostServer(state, workers, machine.streams, stats, self._root / "logs")
+        return state, RealNodeKubeletServer(state, workers, machine.streams, stats, self._root / "logs")
 
     async def kill(self) -> None:
         if self._api is not None:

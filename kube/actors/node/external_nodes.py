@@ -27,7 +27,7 @@ class ExternalNodes:
     def node_names(self) -> Iterable[str]:
         return ()
 
-    def set_usage_source(self, usage: UsageProvider) -> None:
+    def set_resource_usage_provider(self, usage: UsageProvider) -> None:
         pass
 
     def node_address(self, _: str) -> str:

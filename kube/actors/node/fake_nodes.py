@@ -111,11 +111,11 @@ class FakeNodeManager:
         """Returns whether this simulator started a kubelet for the node."""
         return name in self._running
 
-    def set_usage_source(self, usage: UsageProvider) -> None:
+    def set_resource_usage_provider(self, usage: UsageProvider) -> None:
         self._shared().declared.of = usage
 
     def node_address(self, name: str) -> str:
-        return self._make(self._assign_node_address_number(name)).node_ip
+        return self._make(self._allocate_node_ip_index(name)).node_ip
 
     async def _stop_node(self, name: str) -> None:
         if self._running.pop(name, None) is not None:
@@ -123,11 +123,11 @@ class FakeNodeManager:
 
     def _build_config(self, node: Node) -> KubeletConfig:
         name = node.metadata.name
-        config = config_from_node(node, self._make(self._assign_node_address_number(name)))
+        config = config_from_node(node, self._make(self._allocate_node_ip_index(name)))
         self._addresses[name] = config.node_ip
         return config
 
-    def _assign_node_address_number(self, name: str) -> int:
+    def _allocate_node_ip_index(self, name: str) -> int:
         """Returns the node's number, allocating one if needed. Skips numbers whose address is in use, for
         example by a node from an earlier run.
         """

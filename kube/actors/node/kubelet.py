@@ -93,7 +93,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         state, rng = self._state, self._rng
         self._workers.clear()  # drop the workers left over from before a restart
         state.on_kubelet_start(
-            PodDependencyWatcher(self._client, self._reader, self, rng, self._on_object_changed)
+            PodDependencyWatcher(self._client, self._reader, self, rng, self._on_pod_dependency_changed)
         )
         self._heartbeat = NodeHeartbeat(state, self._client, self, rng, self._on_node_changed)
         await self._heartbeat.register()
@@ -101,7 +101,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         state.runtime.listen(self._on_container_event)
         state.helper.start(self)
         if state.config.static_pod_path:
-            self._ensure_static_pods().start()
+            self._ensure_static_pod_manager().start()
         self._stream = WatchStream(
             self.context,
             self._client.transport,
@@ -147,7 +147,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
     def _dispatch_pod_change(self, pod: Pod, *, gone: bool) -> None:
         """Pass a change to the pod's worker. A failure affects no other pod."""
         if is_mirror_pod(pod):
-            self._ensure_static_pods().on_mirror_pod_event(pod, gone=gone)
+            self._ensure_static_pod_manager().on_mirror_pod_event(pod, gone=gone)
             return
         worker = self._workers.get(pod.metadata.uid)
         if worker is None:
@@ -205,7 +205,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
             self.log.warning("deleted pods could not be cleaned up", error=str(error))
             self.call_later(RETRY.cap, lambda: self.start(self._remove_orphaned_sandboxes(), "clean up"))
 
-    def _on_object_changed(self, uid: str) -> None:
+    def _on_pod_dependency_changed(self, uid: str) -> None:
         worker = self._workers.get(uid)
         if worker is not None:
             worker.on_dependency_changed()
@@ -227,7 +227,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
 
     # Static pods
 
-    def _ensure_static_pods(self) -> "StaticPodManager":
+    def _ensure_static_pod_manager(self) -> "StaticPodManager":
         if self._static is None:
             from kube.kubelet.pods.static_pods import StaticPodManager  # noqa: PLC0415  # most nodes have none
 
@@ -253,7 +253,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         state = self._state
         if state.set_pod_cidr(",".join(state.node.spec.pod_cidrs)):
             assert self._heartbeat is not None
-            self._heartbeat.send_now()
+            self._heartbeat.trigger_heartbeat()
             for worker in self._workers.values():
                 worker.request_sync()
 

@@ -61,7 +61,7 @@ class KubeletApi:
         self._rng = rng
         self.metrics = Metrics()
         """Additional metrics for ``/metrics``."""
-        self.register_expiry_metric("server", lambda: self._serving)
+        self.register_certificate_ttl_metric("server", lambda: self._serving)
         self._serving = Credential()
         self._certificates = CertificateAuthenticator(clock, Metrics())
         self._tls: ssl.SSLContext = create_server_context(None, ca)
@@ -120,7 +120,7 @@ class KubeletApi:
         )
         self._tasks.start(renewing, name="certificate")
 
-    def register_expiry_metric(self, kind: str, current: Callable[[], Credential]) -> None:
+    def register_certificate_ttl_metric(self, kind: str, current: Callable[[], Credential]) -> None:
         """Registers the metric for the seconds until a certificate expires. ``kind`` is "client" or "server",
         as in upstream's metrics.
         """

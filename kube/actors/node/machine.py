@@ -26,7 +26,7 @@ from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.runtime_helper import RuntimeHelper
-from kube.kubelet.node.state import NodeState, PodScriptProvider, SimulatedUsageSource
+from kube.kubelet.node.state import NodeState, SimulatedUsageSource, SimulationAnnotationProvider
 from kube.kubelet.objects.manager import MAX_NAMESPACES, ReferencedObjectReader
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodWorkerTable
@@ -150,15 +150,15 @@ class KubeletNode(ABC):
         helper: Callable[[NodeState], RuntimeHelper] | None,
         *,
         first_range: str,
-        scripts: PodScriptProvider | None = None,
+        scripts: SimulationAnnotationProvider | None = None,
         declared: SimulatedUsageSource | None = None,
     ) -> NodeState:
         nodes, (runtime, images, probes) = self.nodes, services
         if (tracer := system.causes.tracer) is not None:
-            from kube.actors.node.traced_pods import traced_service  # noqa: PLC0415  # few clusters are traced
+            from kube.actors.node.traced_pods import wrap_cri_service_with_tracing  # noqa: PLC0415  # few clusters are traced
 
-            runtime = traced_service(runtime, "RuntimeService", tracer)
-            images = traced_service(images, "ImageService", tracer)
+            runtime = wrap_cri_service_with_tracing(runtime, "RuntimeService", tracer)
+            images = wrap_cri_service_with_tracing(images, "ImageService", tracer)
         return NodeState(
             self.config,
             runtime,

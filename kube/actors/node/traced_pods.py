@@ -42,7 +42,7 @@ class TracedPodWorker(PodWorker):
             await super()._advance_lifecycle()
 
 
-def traced_service(service: S, name: str, tracer: Tracer) -> S:
+def wrap_cri_service_with_tracing(service: S, name: str, tracer: Tracer) -> S:
     """Wraps a CRI service so that its calls are traced. ``name`` is the service's gRPC name."""
 
     def start_cri_call_span(method: str) -> AbstractContextManager[object] | None:

@@ -76,7 +76,7 @@ class Mailbox:
         self.queue: deque[Entry] = deque()
         self.pop: Callable[[], Entry] = self.queue.popleft
         self.senders: list[tuple[Any, Cause | None, asyncio.Future[bool]]] = []
-        """The `put_wait` calls that are blocked because the mailbox is full."""
+        """The `put_waiting_for_space` calls that are blocked because the mailbox is full."""
         self.awake = True
         self.wake: Callable[[], object]
         self.closed = False
@@ -88,14 +88,14 @@ class Mailbox:
         """Implements `Ref.tell`."""
         queue = self.queue
         if len(queue) >= self._limit:
-            return self._handle_full_or_closed()
+            return self._reject_undeliverable_message()
         queue.append((message, _current_cause(), None))
         if not self.awake:
             self.awake = True
             self.wake()
         return True
 
-    async def put_wait(self, message: Any) -> bool:
+    async def put_waiting_for_space(self, message: Any) -> bool:
         """Implements `Ref.tell_wait`."""
         try:
             return self.put(message)
@@ -151,7 +151,7 @@ class Mailbox:
             self.awake = True
             self.wake()
 
-    def _handle_full_or_closed(self) -> bool:
+    def _reject_undeliverable_message(self) -> bool:
         """Handles a `tell` to a full or closed mailbox."""
         if self.closed:
             self.dead_letters += 1
@@ -183,7 +183,7 @@ class CoalescingMailbox(Mailbox):
             newest[key] = message, _current_cause(), None
             return True
         if len(self.queue) >= self._limit:
-            return self._handle_full_or_closed()
+            return self._reject_undeliverable_message()
         newest[key] = message, _current_cause(), None
         self.queue.append((key, None, None))
         if not self.awake:

@@ -38,7 +38,7 @@ class Ref(Generic[M_contra]):
         Raises ActorStoppedError if the actor stops meanwhile, and MailboxFullError if an actor would wait for
         room in its own mailbox.
         """
-        return await self._mailbox.put_wait(message)
+        return await self._mailbox.put_waiting_for_space(message)
 
     @overload
     async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # built-in timeout

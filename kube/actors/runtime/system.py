@@ -15,8 +15,8 @@ from kube.actors.runtime.supervision import Restart, Supervision
 from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import get_loop_scheduler
-from kube.base.clock import Clock, SystemClock, get_stopwatch
+from kube.base.checkpoints import get_checkpoint_scheduler
+from kube.base.clock import Clock, SystemClock, get_time_function_for_metrics
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
 from kube.base.timers import TimerScheduler
@@ -51,8 +51,8 @@ class ActorSystem:
         self.metrics = metrics if metrics is not None else Metrics()
         self.causes = causes if causes is not None else CauseFactory()
         require_non_async_function("stopwatch", stopwatch)
-        self.stopwatch = stopwatch if stopwatch is not None else get_stopwatch(self.clock)
-        self.loop_scheduler = get_loop_scheduler()
+        self.stopwatch = stopwatch if stopwatch is not None else get_time_function_for_metrics(self.clock)
+        self.loop_scheduler = get_checkpoint_scheduler()
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""

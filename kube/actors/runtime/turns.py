@@ -112,7 +112,7 @@ class MessageDispatcher:
                 current = cause
             try:
                 if reply is not None:
-                    result = self._receive_ask(message, reply)
+                    result = self._dispatch_ask_message(message, reply)
                 elif batch is None:
                     result = receive(message)
                 else:
@@ -149,7 +149,7 @@ class MessageDispatcher:
                 mailbox.awake = False
         return last
 
-    def _receive_ask(self, message: Any, reply: Reply[Any]) -> Any:
+    def _dispatch_ask_message(self, message: Any, reply: Reply[Any]) -> Any:
         """Handles an ask, or calls `on_overflow` if messages were dropped. Returns an awaitable if the
         handler is async, otherwise None.
         """

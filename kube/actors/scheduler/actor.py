@@ -178,7 +178,7 @@ class SchedulerActor(Actor[Message]):
             nominate=self._writes.nominate,
             bound=self._report_pod_bound,
             failed=self._handle_scheduling_failure,
-            permitted=self._metrics.observe_permit,
+            permitted=self._metrics.record_permit_wait_duration,
             wake=self._resume_scheduling,
         )
         self._watch_kind(Node)  # watch nodes first, so that the first pods can be scheduled
@@ -230,12 +230,12 @@ class SchedulerActor(Actor[Message]):
                 # which would deadlock.
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
             case Explain():
-                return self._explain(message.pod)
+                return self._explain_pod_scheduling(message.pod)
             case _:
                 self.receive_batch([message])
                 return None
 
-    def _explain(self, pod: Pod) -> Explanation | Reply[Explanation]:
+    def _explain_pod_scheduling(self, pod: Pod) -> Explanation | Reply[Explanation]:
         pod = self.core.prepare_pod_for_explain(pod)
         if self._synced == self._kinds:
             return self.core.explain(pod)
@@ -243,7 +243,7 @@ class SchedulerActor(Actor[Message]):
         self._pending_explains.append((pod, reply))
         return reply
 
-    def _answer_pending_explains(self) -> None:
+    def _answer_queued_explain_requests(self) -> None:
         questions, self._pending_explains = self._pending_explains, []
         for pod, reply in questions:
             reply.answer(self.core.explain(pod))
@@ -261,7 +261,7 @@ class SchedulerActor(Actor[Message]):
                     elif kind is Node:
                         core.node_changed(old, new, now)
                     elif kind is Pod:
-                        self._remember_trace_cause(old, new, causes[i] if i < len(causes) else None)
+                        self._track_pod_trace_parent(old, new, causes[i] if i < len(causes) else None)
                         core.pod_changed(old, new, now)
                     else:
                         core.object_changed(old, new, now)
@@ -274,10 +274,10 @@ class SchedulerActor(Actor[Message]):
                     raise TypeError(f"unexpected message for the scheduler: {message!r}")
         if self._synced == self._kinds:
             if self._pending_explains:
-                self._answer_pending_explains()
+                self._answer_queued_explain_requests()
             self._schedule_pods_for_time_slice()
 
-    def _remember_trace_cause(self, old: Pod | None, new: Pod | None, cause: Cause | None) -> None:
+    def _track_pod_trace_parent(self, old: Pod | None, new: Pod | None, cause: Cause | None) -> None:
         if new is None or new.spec.node_name:
             gone = old if new is None else new
             if gone is not None:
@@ -309,8 +309,8 @@ class SchedulerActor(Actor[Message]):
                 self.context.tasks.start(self._call_extenders(instruction, cause), name="extenders")
                 more = False
                 break
-            self._apply_decision(instruction, last - then, cause)
-            if not self.context.system.loop_scheduler.try_pass_checkpoint(
+            self._queue_bind_or_report_failure(instruction, last - then, cause)
+            if not self.context.system.loop_scheduler.may_continue_without_yielding(
                 MIN_DECISION_MICROSECONDS, "scheduler"
             ):
                 break
@@ -322,7 +322,7 @@ class SchedulerActor(Actor[Message]):
             self._resume_scheduling()
         self._set_backoff_timer()
 
-    def _apply_decision(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
+    def _queue_bind_or_report_failure(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
         if isinstance(decision, BindPodInstruction):
             self._bindings.waiting.append((decision, cause))
         else:
@@ -336,7 +336,7 @@ class SchedulerActor(Actor[Message]):
         finally:
             self._consulting = False
         if decision is not None:
-            self._apply_decision(decision, clock.monotonic() - began, cause)
+            self._queue_bind_or_report_failure(decision, clock.monotonic() - began, cause)
         self._bindings.start()
         self._resume_scheduling()
 
@@ -357,7 +357,7 @@ class SchedulerActor(Actor[Message]):
 
     def _report_pod_bound(self, bind: BindPodInstruction, seconds: float) -> None:
         metadata, profile = bind.pod.metadata, bind.framework.name
-        self._metrics.observe_bound(bind.queued, profile, seconds, self.context.clock.monotonic())
+        self._metrics.record_pod_scheduled(bind.queued, profile, seconds, self.context.clock.monotonic())
         text = f"Successfully assigned {metadata.namespace}/{metadata.name} to {bind.node_name}"
         self._recorders[profile].event(bind.pod, NORMAL, "Scheduled", text)
 

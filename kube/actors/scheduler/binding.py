@@ -65,9 +65,9 @@ class BindingCycleRunner:
         self._binding = 0
         self._idle: list[asyncio.Future[tuple[BindPodInstruction, Cause | None]]] = []
         """The futures on which idle binding tasks wait for their next pod."""
-        self._cycle: Callable[[BindPodInstruction], Awaitable[Status]] = self._binding_cycle
+        self._cycle: Callable[[BindPodInstruction], Awaitable[Status]] = self._run_binding_cycle
         if (tracer := context.system.causes.tracer) is not None:
-            self._cycle = partial(_bind_with_span, tracer, self._binding_cycle)
+            self._cycle = partial(_bind_with_span, tracer, self._run_binding_cycle)
 
     def start(self) -> None:
         while self.waiting and self._binding < MAX_CONCURRENT_BINDINGS:
@@ -115,7 +115,7 @@ class BindingCycleRunner:
             del bind, cause  # an idle task must not keep a reference to its last pod
             bind, cause = await idle
 
-    def _binding_cycle(self, bind: BindPodInstruction) -> Awaitable[Status]:
+    def _run_binding_cycle(self, bind: BindPodInstruction) -> Awaitable[Status]:
         framework = bind.framework
         if bind.waits or framework.pre_bind or self._core.extenders is not None:
             return self._run_full_binding_cycle(bind)

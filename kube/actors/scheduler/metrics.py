@@ -120,7 +120,7 @@ class SchedulerMetrics:
             for plugin in queued.rejectors
         )
 
-    def observe_bound(self, queued: QueuedPod, profile: str, seconds: float, now: float) -> None:
+    def record_pod_scheduled(self, queued: QueuedPod, profile: str, seconds: float, now: float) -> None:
         """Records the metrics for a successful scheduling attempt."""
         self.observe_attempt("scheduled", profile, seconds)
         attempts = queued.attempts
@@ -130,7 +130,7 @@ class SchedulerMetrics:
         if queued.was_flushed:
             self._after_flush.inc()
 
-    def observe_permit(self, result: Code, seconds: float) -> None:
+    def record_permit_wait_duration(self, result: Code, seconds: float) -> None:
         self._permits.get_or_create_series(result.name.title().replace("_", "")).observe(seconds)
 
     def observe_preemption(self, result: str, seconds: float) -> None:

@@ -117,7 +117,7 @@ class DumpReader:
         if raw.head[257:262] == b"ustar" and not is_member:
             yield from self._read_tar(stream, name)
         else:
-            yield name, _read_without_logs(stream, texts.detect_encoding(raw.head), name)
+            yield name, _read_skipping_container_logs(stream, texts.detect_encoding(raw.head), name)
 
     def _read_tar(self, stream: IO[bytes], name: str) -> Iterator[tuple[str, bytes]]:
         with tarfile.open(fileobj=stream, mode="r|", tarinfo=_StrictTarInfo) as archive:
@@ -158,7 +158,7 @@ class _StrictTarInfo(tarfile.TarInfo):
             raise tarfile.ReadError(str(error)) from None
 
 
-def _read_without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
+def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
     """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be binary."""
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()

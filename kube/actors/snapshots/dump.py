@@ -70,9 +70,9 @@ def convert_dump_files(
     for file, data in files:
         items += _parse_items(data, file)
         is_cluster_info |= bool(_CLUSTER_INFO_MARKER.search(data))
-    _load_items(inventory, (item for item in items if item.type == _CRD_TYPE))
+    _add_manifests_to_inventory(inventory, (item for item in items if item.type == _CRD_TYPE))
     _register_crds(inventory)
-    _load_items(inventory, (item for item in items if item.type != _CRD_TYPE))
+    _add_manifests_to_inventory(inventory, (item for item in items if item.type != _CRD_TYPE))
     for file in skipped:
         inventory.add_user_note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
@@ -82,14 +82,14 @@ def convert_dump_files(
         inventory.add_user_note(
             "kubectl cluster-info dump leaves out these kinds", _KINDS_NOT_IN_CLUSTER_INFO
         )
-    _remove_external_endpoints(inventory)
+    _remove_webhooks_and_api_services(inventory)
     stand_ins.add_missing_dependency_stubs(inventory)
     _drop_dangling_owner_refs(inventory)
     workloads.annotate_pods_to_preserve_state(inventory)
     running, killed = nodes.build_kubelet_configs(inventory)
     settings = InheritedClusterSettings(
         service_cluster_ip_range=_infer_service_cidr(inventory),
-        controllers=_controllers_without_hpa(inventory),
+        controllers=_controller_flags_disabling_hpa(inventory),
     )
     return replace(
         _build_snapshot_contents(inventory), nodes=running, killed=killed, settings=settings
@@ -114,7 +114,7 @@ def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
         ) from None
 
 
-def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
+def _add_manifests_to_inventory(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
     for item in items:
         version, kind = _BETA_TO_STABLE_VERSION.get(item.type, item.type[0]), item.type[1]
         resource, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
@@ -131,7 +131,7 @@ def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem])
         meta = obj.metadata
         if meta.name and meta.uid and bool(meta.namespace) == resource.namespaced:
             inventory.put(
-                home.objects.convert_to_own_version(obj) if inventory.table.is_builtin(resource) else obj
+                home.objects.convert_to_handler_version(obj) if inventory.table.is_builtin(resource) else obj
             )
         else:
             why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
@@ -172,7 +172,7 @@ def _register_crds(inventory: DumpInventory) -> None:
                     inventory.table.add(resource)
 
 
-def _remove_external_endpoints(inventory: DumpInventory) -> None:
+def _remove_webhooks_and_api_services(inventory: DumpInventory) -> None:
     """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
@@ -223,7 +223,7 @@ def _infer_service_cidr(inventory: DumpInventory) -> str | None:
     return str(network)
 
 
-def _controllers_without_hpa(inventory: DumpInventory) -> tuple[str, ...] | None:
+def _controller_flags_disabling_hpa(inventory: DumpInventory) -> tuple[str, ...] | None:
     autoscalers = inventory.list_by_kind(HorizontalPodAutoscaler)
     for each in autoscalers:
         inventory.add_user_note(

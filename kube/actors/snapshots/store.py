@@ -55,7 +55,7 @@ def restore_snapshot_into_store(
     if encryption:
         keys = tuple(_encrypt_values(keys, encryption, rng))
     elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED_VALUE_PREFIX)), None):
-        raise _missing_key_error(unreadable)
+        raise _missing_encryption_key_error(unreadable)
     load_keys(front, contents.revision, keys, contents.leases)
 
 
@@ -98,11 +98,11 @@ def _encrypt_values(
         try:
             transformer.from_storage(kv.content, kv.key)
         except DecodeError:
-            raise _missing_key_error(kv) from None
+            raise _missing_encryption_key_error(kv) from None
         yield kv
 
 
-def _missing_key_error(kv: KeyValue) -> SnapshotError:
+def _missing_encryption_key_error(kv: KeyValue) -> SnapshotError:
     return SnapshotError(
         f"the snapshot has encrypted objects, such as {kv.key.decode()}: give the copy the EncryptionConfiguration of "
         "the original, as encryption= or --encryption-provider-config"

@@ -50,7 +50,7 @@ class _LazyStructFields(Mapping[str, Field]):
     """The fields of a Go struct. Their CEL types are built lazily on lookup."""
 
     def __init__(self, package: str, name: str, path: str) -> None:
-        own = {"apiVersion": None, "kind": None} if schema.is_kind(package, name) else {}
+        own = {"apiVersion": None, "kind": None} if schema.has_type_meta(package, name) else {}
         self._declared: dict[str, GoType | None] = own | {
             field.json: field.type for field in schema.fields_of(package, name)
         }
@@ -85,7 +85,7 @@ class _LazyStructFields(Mapping[str, Field]):
 
 
 @cache
-def builtin_type(package: str, name: str) -> Type:
+def cel_type_for_builtin_kind(package: str, name: str) -> Type:
     """Returns the CEL type of a built-in kind, given its Go package and name: ``("apps/v1", "Deployment")``."""
     return Type(Kind.OBJECT, name, fields=_LazyStructFields(package, name, name))
 

@@ -70,7 +70,9 @@ def find_type_name_mismatch(node: Node, place: str = "") -> str:
                 f'unexpected type name "{node.name}", expected "{place}", '
                 "which matches field name path from root Object type"
             )
-        children = [(entry.value, f"{node.name}.{_literal_key(entry.key)}") for entry in node.entries]
+        children = [
+            (entry.value, f"{node.name}.{_map_key_literal_or_empty(entry.key)}") for entry in node.entries
+        ]
     elif isinstance(node, ListLiteral):
         children = [(element, place) for element in node.elements]
     elif isinstance(node, MapLiteral):
@@ -80,7 +82,7 @@ def find_type_name_mismatch(node: Node, place: str = "") -> str:
     return next((found for child, where in children if (found := find_type_name_mismatch(child, where))), "")
 
 
-def _literal_key(key: Node) -> str:
+def _map_key_literal_or_empty(key: Node) -> str:
     return str(key.value) if isinstance(key, Literal) else ""
 
 

@@ -8,8 +8,8 @@ from itertools import islice, product
 from typing import Final, NamedTuple
 
 from kube.api.admission.expressions import ANY_RESULT_TYPE, AdmissionCelCompiler
-from kube.api.admission.kind_types import builtin_type, custom_resource_cel_type
-from kube.api.json_schema.names import package_of
+from kube.api.admission.kind_types import cel_type_for_builtin_kind, custom_resource_cel_type
+from kube.api.json_schema.names import go_package_of_type_reference
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, ValidatingAdmissionPolicy
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
@@ -54,11 +54,11 @@ def type_check_policy(
 
 
 def _resolve_builtin_kind(resource: Resource | None) -> _ResolvedKind | None:
-    package = "" if resource is None else package_of(resource.type_reference)
+    package = "" if resource is None else go_package_of_type_reference(resource.type_reference)
     if resource is None or not package:
         return None
     return _ResolvedKind(
-        resource.group, resource.version, resource.kind, builtin_type(package, resource.kind)
+        resource.group, resource.version, resource.kind, cel_type_for_builtin_kind(package, resource.kind)
     )
 
 

@@ -26,7 +26,7 @@ _AGE: Final = CustomResourceColumnDefinition(
 )
 
 
-def _string_cell(value: JsonTree, _: float) -> str | None:
+def _format_string_cell(value: JsonTree, _: float) -> str | None:
     if isinstance(value, dict | list):
         return encode(value).decode()
     return "<no value>" if value is None else format_value(value)
@@ -39,11 +39,11 @@ def _make_number_converter(kind: type[float]) -> Callable[[JsonTree, float], flo
     return number_cell
 
 
-def _boolean_cell(value: JsonTree, _: float) -> bool | None:
+def _to_boolean_cell(value: JsonTree, _: float) -> bool | None:
     return value if isinstance(value, bool) else None
 
 
-def _age_cell(value: JsonTree, now: float) -> str | None:
+def _format_age_cell(value: JsonTree, now: float) -> str | None:
     if not isinstance(value, str):
         return None
     try:
@@ -53,11 +53,11 @@ def _age_cell(value: JsonTree, now: float) -> str | None:
 
 
 _CELL_CONVERTERS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
-    "boolean": _boolean_cell,
-    "date": _age_cell,
+    "boolean": _to_boolean_cell,
+    "date": _format_age_cell,
     "integer": _make_number_converter(int),
     "number": _make_number_converter(float),
-    "string": _string_cell,
+    "string": _format_string_cell,
 }
 """Maps each column type to a function that converts a JSON value and the current Unix time to a table cell."""
 

@@ -85,7 +85,7 @@ def _get_null_field_replacement(schema: StructuralSchema | None, room: list[int]
     """Returns the value to use for a null field. A nullable field stays null. Any other field gets its
     default, or ``_ABSENT`` if it has no default, which removes the field.
     """
-    if schema is None or schema.keeps_null:
+    if schema is None or schema.preserves_null_value:
         return None
     return _build_default_within_size_limit(schema, room) if schema.has_default else _ABSENT
 
@@ -112,7 +112,7 @@ def _prune_and_default_list(
         lenient = True
     completed = [
         _build_default_within_size_limit(items, room)
-        if item is None and items is not None and not items.keeps_null
+        if item is None and items is not None and not items.preserves_null_value
         else _prune_and_default_value(item, items, lenient, room)
         for item in value
     ]

@@ -121,7 +121,7 @@ def compute_crd_status(
     wanted, accepted = crd.spec.names, status.accepted_names
     if wanted != accepted:
         taken = [each.status.accepted_names for each in group]
-        accepted, condition = _resolve_names(wanted, accepted, taken)
+        accepted, condition = _compute_accepted_names(wanted, accepted, taken)
         if accepted != status.accepted_names:
             status = replace(status, accepted_names=accepted)
         status = with_condition(status, condition, now)
@@ -139,7 +139,7 @@ def compute_crd_status(
     return with_condition(status, _ESTABLISHED if is_usable else _INVALID_CA_BUNDLE, now)
 
 
-def with_structural_condition(
+def update_non_structural_condition(
     crd: CustomResourceDefinition, status: CustomResourceDefinitionStatus, now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the status with the NonStructuralSchema condition added or removed, depending on the CRD's
@@ -172,7 +172,7 @@ def get_conversion_webhook_ca_bundle(crd: CustomResourceDefinition) -> bytes:
     return b"" if config is None else config.ca_bundle
 
 
-def _resolve_names(
+def _compute_accepted_names(
     wanted: CustomResourceDefinitionNames,
     accepted: CustomResourceDefinitionNames,
     taken: Iterable[CustomResourceDefinitionNames],

@@ -23,7 +23,7 @@ def element_key(element: JsonTree, schema: JSONSchemaProps) -> bytes:
     return encode([element.get(key) for key in keys] if isinstance(element, dict) else None)
 
 
-def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, JsonTree]:
+def index_list_map_items(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, JsonTree]:
     """Indexes a list of type map by key, keeping the first of any duplicates. Returns an empty dict for other
     list types.
     """
@@ -47,7 +47,7 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) 
         return new.keys() == old.keys() and all(
             is_unchanged(item, old[name], schema.child(name)) for name, item in new.items()
         )
-    if type(new) is list and type(old) is list and (known := elements_by_key(old, schema.source)):
+    if type(new) is list and type(old) is list and (known := index_list_map_items(old, schema.source)):
         charge_loop_work_budget(COST_PER_ITEM * len(new))
         return len(new) == len(old) and all(
             is_unchanged(item, known.get(element_key(item, schema.source)), schema.items) for item in new
@@ -86,4 +86,4 @@ class OldNewValuePair:
 
     @cached_property
     def _old_list_items_by_key(self) -> dict[bytes, JsonTree]:
-        return elements_by_key(self.old, self.schema.source)
+        return index_list_map_items(self.old, self.schema.source)

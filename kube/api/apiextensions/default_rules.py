@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.api.apiextensions.completion import iter_unknown_field_paths
 from kube.api.apiextensions.custom_object import COMMON_FIELDS
-from kube.api.apiextensions.embedded import embedded_errors, iter_embedded_object_errors
+from kube.api.apiextensions.embedded import find_embedded_resource_errors, iter_embedded_object_errors
 from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
@@ -49,7 +49,7 @@ def _validate_default(schema: StructuralSchema, field: Field, steps: _Steps) -> 
     else:
         if any(iter_unknown_field_paths(value, schema)):
             field.report_invalid(value, "must not have unknown fields")
-        found = list(embedded_errors(value, schema, field))
+        found = list(find_embedded_resource_errors(value, schema, field))
     for error in found or _default_value_errors(schema, field) or _cel_rule_errors_for_default(schema, field):
         field.add_error(error)
 

@@ -25,7 +25,7 @@ _COST_PER_FIELD: Final = 30
 """The cost of processing one schema field, in `kube.base.cost` units."""
 
 
-def embeds_objects(schema: JSONSchemaProps) -> bool:
+def has_embedded_resource(schema: JSONSchemaProps) -> bool:
     """Returns whether the schema contains an embedded resource.
 
     This function also estimates the cost of all later passes over a new schema. If that would block the event
@@ -34,13 +34,13 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)
     return any(
-        part.x_kubernetes_embedded_resource or embeds_objects(part)
+        part.x_kubernetes_embedded_resource or has_embedded_resource(part)
         for part in parts
         if isinstance(part, JSONSchemaProps)
     )
 
 
-def embedded_errors(
+def find_embedded_resource_errors(
     value: JsonTree, schema: StructuralSchema | None, path: Path | None = None
 ) -> Iterator[FieldError]:
     """Yields the errors of all embedded objects. The root object's metadata is validated elsewhere."""

@@ -20,21 +20,23 @@ def validate_list_uniqueness(value: JsonTree, schema: StructuralSchema | None) -
             continue
         kind = part_schema.source.x_kubernetes_list_type
         if kind == "set":
-            yield from _duplicate_errors(part, part, at)
+            yield from _find_duplicate_item_errors(part, part, at)
         elif kind == "map":
-            yield from _duplicate_key_errors(part, part_schema.source.x_kubernetes_list_map_keys, at)
+            yield from _find_duplicate_key_errors(part, part_schema.source.x_kubernetes_list_map_keys, at)
 
 
-def _duplicate_key_errors(value: list[Any], keys: tuple[str, ...], path: Path) -> Iterator[FieldError]:
+def _find_duplicate_key_errors(value: list[Any], keys: tuple[str, ...], path: Path) -> Iterator[FieldError]:
     for index, item in enumerate(value):
         if item is not None and not isinstance(item, dict):
             yield field.invalid(path.index(index), item, "must be an object for an array of list-type map")
             return
     found = [{key: item[key] for key in keys if key in item} if item else {} for item in value]
-    yield from _duplicate_errors(found, found, path)
+    yield from _find_duplicate_item_errors(found, found, path)
 
 
-def _duplicate_errors(values: Iterable[JsonTree], shown: list[Any], path: Path) -> Iterator[FieldError]:
+def _find_duplicate_item_errors(
+    values: Iterable[JsonTree], shown: list[Any], path: Path
+) -> Iterator[FieldError]:
     """Yields one error per duplicated value, at the index of its second occurrence."""
     times: dict[bytes, int] = {}
     for index, value in enumerate(values):

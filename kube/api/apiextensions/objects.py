@@ -13,7 +13,7 @@ from kube.api.apiextensions.custom_object import (
     to_json_tree,
     with_body,
 )
-from kube.api.apiextensions.embedded import coerce_embedded_metadata, embeds_objects
+from kube.api.apiextensions.embedded import coerce_embedded_metadata, has_embedded_resource
 from kube.api.apiextensions.schema import PostMergeSchema, PruningSchema, StructuralSchema
 from kube.api.merge_schema import get_builtin_merge_schema
 from kube.api.resources import ObjectHandler
@@ -87,17 +87,17 @@ class CustomObjectHandler(ObjectHandler):
     def is_only_version_of_crd(self) -> bool:
         return len(self._api_versions) == 1
 
-    def for_unserved_version(self, api_version: str) -> ObjectHandler:
+    def handler_for_unserved_version(self, api_version: str) -> ObjectHandler:
         if api_version not in self._sources:
             raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
         if self.is_converted_by_webhook:  # webhooks convert only served versions
-            return super().for_unserved_version(api_version)
+            return super().handler_for_unserved_version(api_version)
         return CustomObjectHandler(api_version, self.kind, self._sources[api_version])
 
     @cached_property
     def has_embedded_resources(self) -> bool:
         """Whether the schema contains an embedded resource."""
-        return self.source is not None and embeds_objects(self.source)
+        return self.source is not None and has_embedded_resource(self.source)
 
     @cached_property
     def zero(self) -> CustomObject:
@@ -117,7 +117,7 @@ class CustomObjectHandler(ObjectHandler):
         """Returns whether the CRD has this version. Stored objects can be in any of the CRD's versions."""
         return api_version in self._api_versions
 
-    def convert_to_own_version(self, obj: Any) -> Any:
+    def convert_to_handler_version(self, obj: Any) -> Any:
         """Converts the object to this version and prunes fields that this version lacks. As upstream, no
         defaults are applied.
         """
@@ -125,7 +125,7 @@ class CustomObjectHandler(ObjectHandler):
 
     def prune(self, obj: Any) -> Any:
         """Returns the object without unknown fields and without nulls in non-nullable fields."""
-        return _apply_schema(obj, self._pruning_schema)
+        return _prune_and_default_by_schema(obj, self._pruning_schema)
 
     @cached_property
     def _pruning_schema(self) -> StructuralSchema:
@@ -171,13 +171,13 @@ class CustomObjectHandler(ObjectHandler):
         An object stored in another API version is processed with that version's schema, so that no fields are
         lost.
         """
-        return _apply_schema(obj, self._schemas.get(obj.api_version, self.schema))
+        return _prune_and_default_by_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
     def apply_defaults_after_merge(self, obj: Any) -> Any:
-        return _apply_schema(obj, self._merged_schema)
+        return _prune_and_default_by_schema(obj, self._post_merge_schema)
 
     @cached_property
-    def _merged_schema(self) -> StructuralSchema:
+    def _post_merge_schema(self) -> StructuralSchema:
         return PostMergeSchema(self.source or JSONSchemaProps(), is_embedded=True)
 
     @cached_property
@@ -226,7 +226,7 @@ class CustomObjectHandler(ObjectHandler):
         return encode(left), encode(right)
 
 
-def _apply_schema(obj: CustomObject, schema: StructuralSchema) -> CustomObject:
+def _prune_and_default_by_schema(obj: CustomObject, schema: StructuralSchema) -> CustomObject:
     body = non_metadata_fields(obj)
     completed = prune_and_default(body, schema)
     return obj if completed is body else with_body(obj, completed)

@@ -10,7 +10,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Self
 
-from kube.api.apiextensions.correlation import NEVER_RATCHETED, element_key, elements_by_key, is_unchanged
+from kube.api.apiextensions.correlation import (
+    NEVER_RATCHETED,
+    element_key,
+    index_list_map_items,
+    is_unchanged,
+)
 from kube.api.apiextensions.field_path import resolve_field_path
 from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type, has_rules
 from kube.api.apiextensions.schema import StructuralSchema
@@ -51,7 +56,7 @@ class RuleValidator:
 
         `old` is None for a new object. An error in a part that hasn't changed is only a warning.
         """
-        place = _CorrelatedValue(field, new, old, None, self._root.schema)
+        place = _ValueWithOldValue(field, new, old, None, self._root.schema)
         with suppress(_BudgetExceededError):
             self._root.validate(place, _RuleCostBudget(budget))
 
@@ -71,13 +76,13 @@ class _RuleCostBudget:
 
 
 @dataclass(slots=True)
-class _CorrelatedValue:
+class _ValueWithOldValue:
     """A value being validated, with its correlated old value, or None if there is no old value."""
 
     field: Field
     new: JsonTree
     old: JsonTree
-    around: _CorrelatedValue | None
+    around: _ValueWithOldValue | None
     schema: JSONSchemaProps | None
     """The value's schema, or None if the value always counts as changed."""
 
@@ -85,7 +90,7 @@ class _CorrelatedValue:
         """Returns whether the value is unchanged. If no old value corresponds to it, the nearest ancestor
         with an old value is compared instead.
         """
-        place: _CorrelatedValue | None = self
+        place: _ValueWithOldValue | None = self
         while place and place.old is None:
             place = place.around
         if place is None or place.schema is None:
@@ -132,7 +137,7 @@ class _CompiledRuleNode:
             return None
         return _CompiledRuleNode(part, self.declared.parameters[-1] if self.declared else cel_self_type(part))
 
-    def validate(self, place: _CorrelatedValue, budget: _RuleCostBudget) -> None:
+    def validate(self, place: _ValueWithOldValue, budget: _RuleCostBudget) -> None:
         if place.new is None:
             return
         if self.validation_rules:
@@ -140,32 +145,37 @@ class _CompiledRuleNode:
         for node, part in self._iter_children(place):
             node.validate(part, budget)
 
-    def _iter_children(self, place: _CorrelatedValue) -> Iterator[tuple[_CompiledRuleNode, _CorrelatedValue]]:
+    def _iter_children(
+        self, place: _ValueWithOldValue
+    ) -> Iterator[tuple[_CompiledRuleNode, _ValueWithOldValue]]:
         new, old, at, elements = place.new, place.old, place.field, self.element_rules
         if isinstance(new, list):
             if elements:
-                known = elements_by_key(old, self.schema)
+                known = index_list_map_items(old, self.schema)
                 for index, element in enumerate(new):
                     before = known.get(element_key(element, self.schema)) if known else None
-                    yield elements, _CorrelatedValue(at.index(index), element, before, place, elements.schema)
+                    yield (
+                        elements,
+                        _ValueWithOldValue(at.index(index), element, before, place, elements.schema),
+                    )
         elif isinstance(new, dict):
             before = old if isinstance(old, dict) else {}
             for name, node in self.fields.items():
                 if name in new:
                     schema = None if place.around is None and name in NEVER_RATCHETED else node.schema
-                    yield node, _CorrelatedValue(at.child(name), new[name], before.get(name), place, schema)
+                    yield node, _ValueWithOldValue(at.child(name), new[name], before.get(name), place, schema)
             for name, value in new.items() if elements else ():
                 if name not in self.schema.properties and elements:
                     yield (
                         elements,
-                        _CorrelatedValue(at.key(name), value, before.get(name), place, elements.schema),
+                        _ValueWithOldValue(at.key(name), value, before.get(name), place, elements.schema),
                     )
 
 
 class _RuleEvaluator:
     """Evaluates one schema's rules on one value."""
 
-    def __init__(self, node: _CompiledRuleNode, place: _CorrelatedValue, budget: _RuleCostBudget) -> None:
+    def __init__(self, node: _CompiledRuleNode, place: _ValueWithOldValue, budget: _RuleCostBudget) -> None:
         self.node = node
         self.place = place
         self.budget = budget
@@ -230,7 +240,7 @@ class _RuleEvaluator:
         stopped = False
         try:
             detail = (
-                self._evaluate_message(rule)
+                self._evaluate_message_expression(rule)
                 or source.message.strip()
                 or f"failed rule: {source.rule.strip()}"
             )
@@ -252,7 +262,7 @@ class _RuleEvaluator:
         if stopped:
             raise _BudgetExceededError
 
-    def _evaluate_message(self, rule: Rule) -> str:
+    def _evaluate_message_expression(self, rule: Rule) -> str:
         """Returns the result of the rule's messageExpression, or an empty string if the expression is missing
         or unusable. Raises _BudgetExceededError.
         """

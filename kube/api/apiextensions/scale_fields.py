@@ -24,7 +24,7 @@ _GO_TYPES: Final = {
 }
 
 
-def scale_errors(
+def find_scale_field_errors(
     tree: Mapping[str, JsonTree], paths: CustomResourceSubresourceScale, *, with_spec: bool = True
 ) -> Iterator[FieldError]:
     """Yields the errors in an object's scale fields. Pass ``with_spec=False`` for status updates, to skip the

@@ -68,7 +68,7 @@ class StructuralSchema:
         return type(self)(part, is_in_metadata=self.is_in_metadata)
 
     @cached_property
-    def keeps_null(self) -> bool:
+    def preserves_null_value(self) -> bool:
         """Whether a null value is kept. If not, it is replaced by the default, or removed if there is no
         default.
         """
@@ -179,7 +179,7 @@ class PruningSchema(StructuralSchema):
     fields_with_defaults = ()
 
     @cached_property
-    def keeps_null(self) -> bool:
+    def preserves_null_value(self) -> bool:
         return self.nullable or self.has_default
 
 
@@ -189,5 +189,5 @@ class PostMergeSchema(StructuralSchema):
     """
 
     @cached_property
-    def keeps_null(self) -> bool:
+    def preserves_null_value(self) -> bool:
         return self.nullable or not self.has_default

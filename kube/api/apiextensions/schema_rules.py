@@ -75,16 +75,16 @@ def validate_schema(
         from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
-    if not has_errors_since(start) and _uses_dollar_schema(schema):
+    if not has_errors_since(start) and _uses_schema_keyword(schema):
         field.report_invalid("", "OpenAPIV3Schema 'schema' is not supported")
         has_errors_since(start)
 
 
-def _uses_dollar_schema(schema: JSONSchemaProps) -> bool:
+def _uses_schema_keyword(schema: JSONSchemaProps) -> bool:
     """Whether ``$schema`` is set anywhere."""
     parts = (schema.items, schema.additional_properties, schema.not_, *schema.properties.values())
     return bool(schema.schema) or any(
-        _uses_dollar_schema(part)
+        _uses_schema_keyword(part)
         for part in (*parts, *schema.all_of, *schema.any_of, *schema.one_of)
         if isinstance(part, JSONSchemaProps)
     )
@@ -167,9 +167,9 @@ def _validate_subschema(
     if schema.x_kubernetes_preserve_unknown_fields is False:
         field.child("x-kubernetes-preserve-unknown-fields").report_invalid(False, "must be true or undefined")
     if schema.x_kubernetes_map_type is not None:
-        _validate_extension(schema, "map", schema.x_kubernetes_map_type, field)
+        _validate_list_or_map_type(schema, "map", schema.x_kubernetes_map_type, field)
     if schema.x_kubernetes_list_type is not None:
-        _validate_extension(schema, "list", schema.x_kubernetes_list_type, field)
+        _validate_list_or_map_type(schema, "list", schema.x_kubernetes_list_type, field)
     if schema.x_kubernetes_list_type is not None or schema.x_kubernetes_list_map_keys:
         _validate_list(schema, field)
     if len(field.errors) > before:
@@ -197,7 +197,7 @@ def _iter_subschemas(
         yield schema.items, field.child("items"), inside
 
 
-def _validate_extension(schema: JSONSchemaProps, name: str, value: str, field: Field) -> None:
+def _validate_list_or_map_type(schema: JSONSchemaProps, name: str, value: str, field: Field) -> None:
     wanted, values = {"map": ("object", _MAP_TYPES), "list": ("array", _LIST_TYPES)}[name]
     extension = f"x-kubernetes-{name}-type"
     detail = f"must be {wanted} if {extension} is specified"
@@ -224,14 +224,14 @@ def _validate_list(schema: JSONSchemaProps, field: Field) -> None:
         if items.type == "object" and items.x_kubernetes_map_type != "atomic":
             field.child("items", "x-kubernetes-map-type").report_invalid(items.x_kubernetes_list_type, detail)
     if kind == "map":
-        _validate_map_list(schema, items, field)
+        _validate_list_map_keys(schema, items, field)
     if kind in ("set", "map") and items is not None and items.nullable:
         field.child("items", "nullable").forbidden(
             f"cannot be nullable when x-kubernetes-list-type is {kind}"
         )
 
 
-def _validate_map_list(schema: JSONSchemaProps, items: JSONSchemaProps | None, field: Field) -> None:
+def _validate_list_map_keys(schema: JSONSchemaProps, items: JSONSchemaProps | None, field: Field) -> None:
     keys, at = schema.x_kubernetes_list_map_keys, field.child("x-kubernetes-list-map-keys")
     if not keys:
         at.required("must not be empty if x-kubernetes-list-type is map")

@@ -46,26 +46,26 @@ _COST_PER_SCHEMA: Final = 150
 def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
     """Reports all errors, sorted by message, and returns whether the schema is structural."""
     before = len(field.errors)
-    _validate_invariants(schema, "root", field)
-    _validate_completeness(schema, schema, field, field)
+    _validate_structural_invariants(schema, "root", field)
+    _require_combinator_fields_declared(schema, schema, field, field)
     field.errors[before:] = sorted(field.errors[before:], key=str)
     return len(field.errors) == before
 
 
-def _validate_invariants(schema: JSONSchemaProps, level: Level, field: Field) -> None:
+def _validate_structural_invariants(schema: JSONSchemaProps, level: Level, field: Field) -> None:
     """Validates a schema that is not nested in allOf, anyOf, oneOf or not."""
     charge_loop_work_budget(_COST_PER_SCHEMA)
     if schema.type == "array" and schema.items is None:
         field.child("items").required("must be specified")
     if isinstance(schema.items, JSONSchemaProps):
-        _validate_invariants(schema.items, "item", field.child("items"))
+        _validate_structural_invariants(schema.items, "item", field.child("items"))
     for name, part in schema.properties.items():
-        _validate_invariants(part, "field", field.child("properties").key(name))
+        _validate_structural_invariants(part, "field", field.child("properties").key(name))
     additional = schema.additional_properties
     if additional is not None and level == "root":
         field.child("additionalProperties").forbidden("must not be used at the root")
     if isinstance(additional, JSONSchemaProps):
-        _validate_invariants(additional, "field", field.child("additionalProperties"))
+        _validate_structural_invariants(additional, "field", field.child("additionalProperties"))
     if schema.x_kubernetes_int_or_string:
         detail = "must be false if x-kubernetes-int-or-string is true"
         if schema.x_kubernetes_preserve_unknown_fields:
@@ -152,14 +152,14 @@ def _validate_composed_subschema(
     for name, part in schema.properties.items():
         _validate_composed_subschema(part, field.child("properties").key(name))
     for word, attributes in _FORBIDDEN_IN_COMBINATORS.items():
-        for at, value in field.iter_members(schema, *attributes):
+        for at, value in field.iter_attribute_paths_and_values(schema, *attributes):
             if value and value is not NO_RAW:
                 at.forbidden(f"must be {word} to be structural")
     if "metadata" in schema.properties:
         field.child("properties").key("metadata").forbidden("must not be specified in a nested context")
 
 
-def _validate_completeness(
+def _require_combinator_fields_declared(
     restriction: JSONSchemaProps, schema: JSONSchemaProps | None, field: Field, restricting: Field
 ) -> None:
     """Reports the fields that appear inside allOf, anyOf, oneOf or not, but are not declared in the enclosing
@@ -167,7 +167,9 @@ def _validate_completeness(
     """
     if restriction.not_ is not None:
         _validate_fields_declared(restriction.not_, schema, field, restricting.child("not"))
-    for parts_field, parts in restricting.iter_members(restriction, "all_of", "any_of", "one_of"):
+    for parts_field, parts in restricting.iter_attribute_paths_and_values(
+        restriction, "all_of", "any_of", "one_of"
+    ):
         for at, part in parts_field.iter_items(parts):
             _validate_fields_declared(part, schema, field, at)
 
@@ -178,7 +180,7 @@ def _validate_fields_declared(
     if schema is None:
         field.required(f"because it is defined in {restricting}")
         return
-    _validate_completeness(restriction, schema, field, restricting)
+    _require_combinator_fields_declared(restriction, schema, field, restricting)
     if isinstance(restriction.items, JSONSchemaProps):
         items = schema.items if isinstance(schema.items, JSONSchemaProps) else None
         _validate_fields_declared(restriction.items, items, field.child("items"), restricting.child("items"))

@@ -66,7 +66,7 @@ class SchemaErrors(dict[str, field.FieldError]):
         for key, error in others.items():
             self.setdefault(key, error)
 
-    def merge_closest_match(self, failures: Iterable[tuple[int, "SchemaErrors"]]) -> int:
+    def add_errors_of_best_alternative(self, failures: Iterable[tuple[int, "SchemaErrors"]]) -> int:
         """Adds the errors of the anyOf or oneOf alternative that passed the most checks. Returns how many
         checks it passed.
         """
@@ -288,7 +288,7 @@ def _validate_schema_combinators(
             failures.append((count, found))
         else:
             errors.add_without_path(f"{quote(path)} must validate at least one schema (anyOf)")
-            passed += errors.merge_closest_match(failures)
+            passed += errors.add_errors_of_best_alternative(failures)
     if schema.one_of:
         judged = list(validate_alternatives(schema.one_of))
         valid = [count for count, found in judged if not found]
@@ -297,7 +297,7 @@ def _validate_schema_combinators(
         else:
             how = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
             errors.add_without_path(f"{quote(path)} must validate one and only one schema (oneOf). {how}")
-            passed += 0 if valid else errors.merge_closest_match(judged)
+            passed += 0 if valid else errors.add_errors_of_best_alternative(judged)
     if schema.all_of:
         judged = list(validate_alternatives(schema.all_of))
         for count, found in judged:

@@ -41,7 +41,7 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
         if version.schema is None or version.schema.open_api_v3_schema is None:
             at.child("schema", "openAPIV3Schema").required()
     for at, version in field.iter_items(versions):
-        at.child("name").check_and_join_errors(version.name, names.check_dns1035_label)
+        at.child("name").check_with_single_joined_error(version.name, names.check_dns1035_label)
         _validate_deprecation(version, at.child("deprecationWarning"))
         for attribute, (name, _, validate) in _VERSION_ATTRIBUTES.items():
             if attribute not in shared:
@@ -55,12 +55,12 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
         field.report_invalid(_clear_shared_version_attributes(versions, shared), detail)
 
 
-def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
+def validate_fields_common_to_versions(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
     # Validate with a version that has the status subresource, if any does, because its schema rules are
     # stricter.
-    first = max(versions, key=_has_status, default=_EMPTY)
+    first = max(versions, key=_has_status_subresource, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
         shared.remove("selectable_fields")
@@ -94,7 +94,10 @@ def _validate_schema(version: Version, field: Field, known: Versions) -> None:
     """Validates a version's schema, unless an update leaves it unchanged. Errors that the old schema already
     had are tolerated.
     """
-    if any(version.schema == old.schema and _has_status(version) <= _has_status(old) for old in known):
+    if any(
+        version.schema == old.schema and _has_status_subresource(version) <= _has_status_subresource(old)
+        for old in known
+    ):
         return
     errors = _schema_errors(version, field)
     if errors and known:
@@ -110,11 +113,11 @@ def _schema_errors(
     schema = None if version.schema is None else version.schema.open_api_v3_schema
     at = Field("openAPIV3Schema", field)
     if schema is not None:
-        validate_schema(schema, at, has_status=_has_status(version), tolerated=tolerated)
+        validate_schema(schema, at, has_status=_has_status_subresource(version), tolerated=tolerated)
     return at.errors
 
 
-def _has_status(version: Version) -> bool:
+def _has_status_subresource(version: Version) -> bool:
     return version.subresources is not None and version.subresources.status is not None
 
 
@@ -199,7 +202,7 @@ def _validate_deprecation(version: Version, field: Field) -> None:
     if not version.deprecated:
         field.report_invalid(text, "can only be set for deprecated versions")
         return
-    if names.exceeds_bytes(text, 256):
+    if names.exceeds_utf8_byte_limit(text, 256):
         field.report_invalid(text, "must be <= 256 characters long")
     if not text:
         field.report_invalid(text, "must not be an empty string")

@@ -51,15 +51,15 @@ _STATUS: Final = {
 
 
 def metric_to_v1(metric: v2.MetricSpec) -> v1.MetricSpec:
-    return msgspec.convert(_to_v1(metric, _SPEC), ensure_decoder(v1.MetricSpec))
+    return msgspec.convert(_metric_to_v1_dict(metric, _SPEC), ensure_decoder(v1.MetricSpec))
 
 
 def metric_status_to_v1(metric: v2.MetricStatus) -> v1.MetricStatus:
-    return msgspec.convert(_to_v1(metric, _STATUS), ensure_decoder(v1.MetricStatus))
+    return msgspec.convert(_metric_to_v1_dict(metric, _STATUS), ensure_decoder(v1.MetricStatus))
 
 
 def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
-    tree = _metric_tree_from_v1(metric, _SPEC)
+    tree = _v1_metric_to_v2_dict(metric, _SPEC)
     for source in _SPEC.keys() & tree.keys():
         target = tree[source].setdefault("target", {})
         if "averageUtilization" in target:
@@ -71,10 +71,10 @@ def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
 
 
 def metric_status_from_v1(metric: v1.MetricStatus) -> v2.MetricStatus:
-    return msgspec.convert(_metric_tree_from_v1(metric, _STATUS), ensure_decoder(v2.MetricStatus))
+    return msgspec.convert(_v1_metric_to_v2_dict(metric, _STATUS), ensure_decoder(v2.MetricStatus))
 
 
-def _to_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
+def _metric_to_v1_dict(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
     tree: dict[str, Any] = msgspec.to_builtins(metric)
     for source in sources.keys() & tree.keys():
         found = {}
@@ -89,7 +89,7 @@ def _to_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, A
     return tree
 
 
-def _metric_tree_from_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
+def _v1_metric_to_v2_dict(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
     tree: dict[str, Any] = msgspec.to_builtins(metric)
     for source in sources.keys() & tree.keys():
         found: dict[str, Any] = {}

@@ -40,7 +40,7 @@ _EMPTY_SECURITY_CONTEXT: Final = v1.PodSecurityContext()
 def default_pod(pod: v1.Pod) -> v1.Pod:
     spec = pod.spec
     if not spec.node_name:
-        spec = _default_unbound_pod_spec(spec) or spec
+        spec = _default_unscheduled_pod_spec(spec) or spec
     elif not _has_all_defaults(replace(spec, node_name="")):
         spec = _apply_all_spec_defaults(spec)
     status = _sync_pod_ips(pod.status)
@@ -54,7 +54,7 @@ def _apply_all_spec_defaults(spec: v1.PodSpec) -> v1.PodSpec:
 
 
 @memoize_recent_calls
-def _default_unbound_pod_spec(spec: v1.PodSpec) -> v1.PodSpec | None:
+def _default_unscheduled_pod_spec(spec: v1.PodSpec) -> v1.PodSpec | None:
     """Returns the defaulted spec of an unbound pod, or None if nothing was missing. Cached, because many such
     pods have equal specs.
     """

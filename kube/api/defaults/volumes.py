@@ -93,10 +93,10 @@ def default_volume(volume: v1.Volume) -> v1.Volume:
         if source is not None:
             filled = SOURCE_DEFAULTERS[name](source)
             return volume if filled is source else replace(volume, **{name: filled})
-    return _default_other_volume_sources(volume)
+    return _default_uncommon_volume_sources(volume)
 
 
-def _default_other_volume_sources(volume: v1.Volume) -> v1.Volume:
+def _default_uncommon_volume_sources(volume: v1.Volume) -> v1.Volume:
     for name, default in SOURCE_DEFAULTERS.items():
         source = getattr(volume, name)
         if source is not None and (filled := default(source)) is not source:

@@ -142,7 +142,7 @@ def parse_cron_schedule(text: str, zone: tzinfo = UTC) -> Schedule:
         text = text.strip()
     if text.startswith("@"):
         if text.startswith("@every "):
-            return _parse_every(text)
+            return _parse_interval_schedule(text)
         if text not in _DESCRIPTORS:
             raise CronError(f"unrecognized descriptor: {text}")
         text = _DESCRIPTORS[text]
@@ -153,7 +153,7 @@ def parse_cron_schedule(text: str, zone: tzinfo = UTC) -> Schedule:
     return SpecSchedule(minute, hour, day_of_month, month, day_of_week, zone)
 
 
-def _parse_every(text: str) -> ConstantDelaySchedule:
+def _parse_interval_schedule(text: str) -> ConstantDelaySchedule:
     try:
         nanoseconds = duration_nanoseconds(text.removeprefix("@every "))
     except TimeError as error:

@@ -29,7 +29,7 @@ _GET_IN_TREE_SOURCES: Final = attrgetter(*(plugin.source for plugin in MIGRATED_
 _NO_SOURCE_SET: Final = (None,) * len(MIGRATED_PLUGINS)
 
 
-def migrated_plugin(volume: Any) -> MigratedPlugin | None:
+def find_csi_migrated_plugin(volume: Any) -> MigratedPlugin | None:
     """Returns the migrated plugin for a pod's volume or a PersistentVolume's spec, or None."""
     found = _GET_IN_TREE_SOURCES(volume)
     if found == _NO_SOURCE_SET:

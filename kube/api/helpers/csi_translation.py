@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.csi_migration import migrated_plugin
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -102,7 +102,7 @@ _TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]
 
 def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVolumeSource | None:
     """Returns the CSI source for a pod's volume or a PersistentVolume's spec, or None if it can't be translated."""
-    plugin = migrated_plugin(volume)
+    plugin = find_csi_migrated_plugin(volume)
     if plugin is None:
         return None
     source = getattr(volume, plugin.source)
@@ -118,7 +118,7 @@ def translate_pv_to_csi(volume: v1.PersistentVolume) -> v1.PersistentVolume:
     source = _csi_source(volume.spec, volume)
     if source is None:
         return volume
-    plugin = migrated_plugin(volume.spec)
+    plugin = find_csi_migrated_plugin(volume.spec)
     assert plugin is not None
     modes = volume.spec.access_modes
     if plugin.source == "gce_persistent_disk" and modes:
@@ -131,7 +131,7 @@ def translate_inline_to_csi(volume: v1.Volume, namespace: str) -> v1.PersistentV
     """Translates a pod's inline in-tree volume to a CSI PersistentVolume without a UID. Returns None for
     other volumes.
     """
-    plugin = migrated_plugin(volume)
+    plugin = find_csi_migrated_plugin(volume)
     context = v1.PersistentVolume(metadata=ObjectMeta(name=volume.name, namespace=namespace))
     source = None if plugin is None else _csi_source(volume, context)
     if plugin is None or source is None:

@@ -21,14 +21,14 @@ MAX_CONSUMERS: Final = 256
 """The maximum number of consumers that a ResourceClaim can be reserved for."""
 
 
-class NoClaimError(Exception):
+class ResourceClaimUnavailableError(Exception):
     """Raised if a ResourceClaim does not exist yet or has the wrong owner. The messages match upstream's."""
 
 
 def resolve_resource_claim_name(
     user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceClaim
 ) -> str | None:
-    """Returns the ResourceClaim's name, or None if no claim is needed. Raises NoClaimError if it has not been
+    """Returns the ResourceClaim's name, or None if no claim is needed. Raises ResourceClaimUnavailableError if it has not been
     created yet.
     """
     if claim.resource_claim_name is not None:
@@ -38,11 +38,11 @@ def resolve_resource_claim_name(
             return status.resource_claim_name
     which = f"{user.metadata.namespace}/{user.metadata.name}"
     which = f'pod "{which}"' if isinstance(user, Pod) else f"PodGroup {which}"
-    raise NoClaimError(f"{which}: ResourceClaim not created yet")
+    raise ResourceClaimUnavailableError(f"{which}: ResourceClaim not created yet")
 
 
-def require_claim_owned_by_user(user: Pod | PodGroup, claim: ResourceClaim) -> None:
-    """Raises NoClaimError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
+def require_claim_owned_by_consumer(user: Pod | PodGroup, claim: ResourceClaim) -> None:
+    """Raises ResourceClaimUnavailableError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
     if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_owned_by_pod_group(user, claim)):
         return
     theirs = f"{claim.metadata.namespace}/{claim.metadata.name}"
@@ -50,7 +50,7 @@ def require_claim_owned_by_user(user: Pod | PodGroup, claim: ResourceClaim) -> N
     why = f"{type(user).__name__} is not owner"
     if isinstance(user, Pod) and user.spec.scheduling_group is not None:
         why = f"neither Pod nor PodGroup {user.spec.scheduling_group.pod_group_name} is the owner"
-    raise NoClaimError(f"ResourceClaim {theirs} was not created for {ours} ({why})")
+    raise ResourceClaimUnavailableError(f"ResourceClaim {theirs} was not created for {ours} ({why})")
 
 
 def _is_owned_by_pod_group(pod: Pod, claim: ResourceClaim) -> bool:
@@ -80,7 +80,7 @@ def is_pod_group_consumer(consumer: ResourceClaimConsumerReference) -> bool:
     return (consumer.api_group, consumer.resource) == (POD_GROUP_API_GROUP, "podgroups")
 
 
-def group_shares_claim(group: PodGroup, claim: PodResourceClaim) -> bool:
+def is_claim_shared_by_pod_group(group: PodGroup, claim: PodResourceClaim) -> bool:
     """Returns whether the pod shares this claim with its PodGroup, which is the case if the group's
     ``resourceClaims`` has an identical entry.
     """
@@ -100,7 +100,7 @@ def consumer_reference(
     made = {each.name: each.resource_claim_name for each in pod.status.resource_claim_statuses}
     if group is not None and any(
         claim.metadata.name == (each.resource_claim_name or made.get(each.name))
-        and group_shares_claim(group, each)
+        and is_claim_shared_by_pod_group(group, each)
         for each in pod.spec.resource_claims
     ):
         return ResourceClaimConsumerReference(

@@ -96,7 +96,7 @@ def pv_secret_refs(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
             yield reference.namespace or home, reference.name
 
 
-def find_api_object_reference(pod: Pod) -> str:
+def first_referenced_resource_type(pod: Pod) -> str:
     """Returns the first kind of API object that the pod refers to, such as "secrets", for use in an error
     message. Returns "" if the pod refers to none.
     """

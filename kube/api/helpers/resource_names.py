@@ -96,11 +96,11 @@ def is_standard_resource_name(name: str) -> bool:
     return name in STANDARD_RESOURCES or is_huge_page_quota_resource(name)
 
 
-def is_standard_for_containers(name: str) -> bool:
+def is_standard_container_resource(name: str) -> bool:
     return name in STANDARD_CONTAINER_RESOURCES or is_huge_page_resource(name)
 
 
-def is_standard_for_quota(name: str) -> bool:
+def is_standard_quota_resource(name: str) -> bool:
     return name in STANDARD_QUOTA_RESOURCES or is_huge_page_quota_resource(name)
 
 

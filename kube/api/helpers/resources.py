@@ -152,9 +152,7 @@ Reader = Callable[[v1.Container], Quantities]
 def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str, int]) -> Amounts:
     spec = pod.spec
     if not use_status:
-        return sum_effective_container_resources(
-            spec, _wrap_reader_with_default_requests(_spec_requests, non_missing)
-        )
+        return sum_effective_container_resources(spec, _with_fallback_requests(_spec_requests, non_missing))
     statuses = _container_statuses_by_name(pod)
     infeasible = _is_resize_infeasible(pod)
 
@@ -173,26 +171,20 @@ def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str,
     total = (
         {}
         if infeasible
-        else sum_effective_container_resources(
-            spec, _wrap_reader_with_default_requests(_spec_requests, non_missing)
-        )
+        else sum_effective_container_resources(spec, _with_fallback_requests(_spec_requests, non_missing))
     )
     merge_max_amounts(
         total,
-        sum_effective_container_resources(
-            spec, _wrap_reader_with_default_requests(actuated_requests, non_missing)
-        ),
+        sum_effective_container_resources(spec, _with_fallback_requests(actuated_requests, non_missing)),
     )
     merge_max_amounts(
         total,
-        sum_effective_container_resources(
-            spec, _wrap_reader_with_default_requests(allocated_requests, non_missing)
-        ),
+        sum_effective_container_resources(spec, _with_fallback_requests(allocated_requests, non_missing)),
     )
     return total
 
 
-def _wrap_reader_with_default_requests(of: Reader, non_missing: Mapping[str, int]) -> Reader:
+def _with_fallback_requests(of: Reader, non_missing: Mapping[str, int]) -> Reader:
     if not non_missing:
         return of
     stand_ins = {name: Quantity(format_quantity(value)) for name, value in non_missing.items()}

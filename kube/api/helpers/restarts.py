@@ -32,7 +32,7 @@ def should_restart(container: Container, spec: PodSpec, exit_code: int) -> bool:
     return policy == "Always" or (policy == "OnFailure" and exit_code != 0)
 
 
-def has_restart_all_rule(spec: PodSpec) -> bool:
+def has_restart_all_containers_rule(spec: PodSpec) -> bool:
     """Returns whether any container has a rule that restarts all containers of the pod."""
     for container in (*spec.init_containers, *spec.containers):
         for rule in container.restart_policy_rules:

@@ -100,7 +100,7 @@ def _has_same_attributes_class(volume: PersistentVolume, claim: PersistentVolume
     return (wanted or "") == (found or "")
 
 
-def get_mismatch_reason(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
+def explain_pv_pvc_mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     """Returns why the volume can't satisfy the PVC, or an empty string (upstream's checkVolumeSatisfyClaim)."""
     if volume.metadata.deletion_timestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
@@ -131,7 +131,7 @@ def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim)
     return (
         volume.spec.claim_ref is None
         and volume.status.phase == AVAILABLE
-        and not get_mismatch_reason(volume, claim)
+        and not explain_pv_pvc_mismatch(volume, claim)
         and (
             claim.spec.selector is None
             or from_label_selector(claim.spec.selector).matches(volume.metadata.labels)

@@ -83,7 +83,7 @@ _ALWAYS_ENCODED: Final = frozenset(("scalar-always", "slice-always", "map-always
 _ZERO_DEFAULTS: Final = frozenset(("scalar-always",))
 
 
-def _version_info() -> Schema:
+def _build_version_info_schema() -> Schema:
     required = ("major", "minor", "gitVersion", "gitCommit", "gitTreeState", "buildDate", "goVersion", "compiler", "platform")  # fmt: skip
     optional = ("emulationMajor", "emulationMinor", "minCompatibilityMajor", "minCompatibilityMinor")
     properties = {name: {"type": "string"} for name in sorted((*required, *optional))}
@@ -145,7 +145,7 @@ class SchemaBuilder:
             key = self._pending.pop()
             if isinstance(key, str):
                 if key not in self._custom:
-                    found[key] = self._build_special_definition(key)
+                    found[key] = self._build_hardcoded_definition(key)
             else:
                 found[definition_name(*key)] = self._build_definition(*key)
         return dict(sorted(found.items()))
@@ -171,9 +171,9 @@ class SchemaBuilder:
             for name in ("apiVersion", "kind")
         }
 
-    def _build_special_definition(self, name: str) -> Schema:
+    def _build_hardcoded_definition(self, name: str) -> Schema:
         if name == VERSION_INFO:
-            body = _version_info()
+            body = _build_version_info_schema()
         else:
             body = dict(
                 _CUSTOM_ENCODING_SCHEMAS[name]
@@ -186,10 +186,10 @@ class SchemaBuilder:
         key = f"{package}.{name}"
         full = definition_name(package, name)
         if full in _CUSTOM_ENCODING_SCHEMAS:
-            return self._build_special_definition(full)
+            return self._build_hardcoded_definition(full)
         texts = self._texts.for_type(full)
-        is_kind = schema.is_kind(package, name)
-        properties = self.build_type_meta_properties() if is_kind else {}
+        has_type_meta = schema.has_type_meta(package, name)
+        properties = self.build_type_meta_properties() if has_type_meta else {}
         fields = [
             each for each in schema.fields_of(package, name) if f"{key}.{each.json}" not in self._omitted
         ]
@@ -199,12 +199,12 @@ class SchemaBuilder:
             body["required"] = required
         if properties:
             body["properties"] = dict(sorted(properties.items()))
-        if is_kind and (kinds := self._group_version_kinds(package, name)):
+        if has_type_meta and (kinds := self._group_version_kinds(package, name)):
             body["x-kubernetes-group-version-kind"] = kinds
         if key in ATOMIC:
             body["x-kubernetes-map-type"] = "atomic"
         if key in UNIONS:
-            body["x-kubernetes-unions"] = [_union_extension(*UNIONS[key])]
+            body["x-kubernetes-unions"] = [_build_x_kubernetes_union(*UNIONS[key])]
         return body
 
     def _group_version_kinds(self, package: str, name: str) -> list[dict[str, str]]:
@@ -242,7 +242,7 @@ class SchemaBuilder:
         self, inner: Schema, kind: GoType, rest: tuple[str, ...], *, is_list: bool
     ) -> Schema:
         if self.v3 and not rest:
-            inner |= _zero_value_default_keyword(kind, inner)
+            inner |= _default_from_go_zero_value(kind, inner)
         return self._wrap_ref_in_all_of(inner) if is_list or kind.is_struct else inner
 
     def _schema_for_named_type(self, field: Field, kind: GoType) -> Schema:
@@ -278,7 +278,7 @@ def _required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
     return names - set(NOT_REQUIRED.get(key, "").split())
 
 
-def _union_extension(discriminator: str, members: Mapping[str, str]) -> Schema:
+def _build_x_kubernetes_union(discriminator: str, members: Mapping[str, str]) -> Schema:
     union: Schema = {"fields-to-discriminateBy": dict(members)}
     return {"discriminator": discriminator, **union} if discriminator else union
 
@@ -298,7 +298,7 @@ def _build_x_kubernetes_extensions(field: Field) -> Schema:
     return found
 
 
-def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
+def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
     """Returns the schema's ``default`` keyword with the type's zero value. Enums, and structs with required
     fields, get no default.
     """
@@ -318,4 +318,4 @@ def _field_default(field: Field, body: Schema) -> Schema:
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):
         return {}
-    return _zero_value_default_keyword(field.type, body)
+    return _default_from_go_zero_value(field.type, body)

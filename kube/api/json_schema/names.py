@@ -17,14 +17,14 @@ def definition_name(package: str, name: str) -> str:
     return f"{_PREFIXES.get(folder, f'io.k8s.api.{folder}')}.{version}.{name}"
 
 
-def custom_definition_name(group: str, version: str, kind: str) -> str:
+def custom_resource_schema_name(group: str, version: str, kind: str) -> str:
     """Returns a custom resource's definition name: ``com.example.v1.Widget`` for ``example.com``, ``v1`` and
     ``Widget``.
     """
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
-def package_of(reference: str) -> str:
+def go_package_of_type_reference(reference: str) -> str:
     """Returns the Go API package of a ``module:Name`` type reference, such as ``apps/v1``, or "" for a custom
     resource.
     """
@@ -46,7 +46,7 @@ def capitalize_first_letter(text: str) -> str:
     return text[:1].upper() + text[1:]
 
 
-def operation_id_group(group: str, version: str) -> str:
+def group_version_for_operation_id(group: str, version: str) -> str:
     """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or ``RbacAuthorizationV1``."""
     return "".join(map(capitalize_first_letter, (*split_group_name(group), version)))
 

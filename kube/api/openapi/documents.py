@@ -169,10 +169,10 @@ class OpenAPIDocumentBuilder:
         )
         for resource in rows:
             if resource.is_custom:
-                self._add_custom_resource_definitions(resource, builder)
+                self._add_custom_resource_schemas(resource, builder)
         return builder
 
-    def _add_custom_resource_definitions(self, resource: Resource, builder: SchemaBuilder) -> None:
+    def _add_custom_resource_schemas(self, resource: Resource, builder: SchemaBuilder) -> None:
         """Adds the OpenAPI definitions for a custom resource and its list type."""
         name, list_name = map(str, resource_schema_keys(resource))
         kind = {"group": resource.group, "kind": resource.kind, "version": resource.version}

@@ -42,7 +42,7 @@ class ExtensionServerDocument(msgspec.Struct, frozen=True):
         return msgspec.json.encode({"openapi": "3.0.0", "info": info, **convert_to_v3(part)})
 
 
-class _Swagger(msgspec.Struct, frozen=True):
+class _OpenAPIV2Document(msgspec.Struct, frozen=True):
     paths: dict[str, dict[str, Any]]
     definitions: dict[str, dict[str, Any]] = {}
     parameters: dict[str, dict[str, Any]] = {}
@@ -57,7 +57,7 @@ def split_openapi_by_group_version(
     for document in documents:
         try:
             enforce_body_limits(document.body)
-            whole = msgspec.json.decode(document.body, type=ensure_decoder(_Swagger))
+            whole = msgspec.json.decode(document.body, type=ensure_decoder(_OpenAPIV2Document))
             part = _extract_paths_and_definitions(whole, f"/apis/{document.group}/{document.version}/")
             gnostic.encode(part)  # check that it can be encoded for older clients
         except (
@@ -75,7 +75,7 @@ def split_openapi_by_group_version(
     return found
 
 
-def _extract_paths_and_definitions(whole: _Swagger, prefix: str) -> dict[str, Any]:
+def _extract_paths_and_definitions(whole: _OpenAPIV2Document, prefix: str) -> dict[str, Any]:
     """Returns the paths that begin with ``prefix``, and the definitions that they reference."""
     paths = {
         path: _inline_shared_parameters(item, whole.parameters)

@@ -9,10 +9,10 @@ from kube.api import schema
 from kube.api.json_schema.builder import PATCH, VERSION_INFO, TypeKey
 from kube.api.json_schema.names import (
     capitalize_first_letter,
-    custom_definition_name,
-    operation_id_group,
+    custom_resource_schema_name,
+    go_package_of_type_reference,
+    group_version_for_operation_id,
     operation_tag,
-    package_of,
 )
 from kube.api.resources import GroupInfo, Resource, Subresource
 
@@ -139,10 +139,10 @@ _PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "inte
 
 
 def resource_schema_keys(resource: Resource) -> tuple[SchemaKey, SchemaKey]:
-    package = package_of(resource.type_reference)
+    package = go_package_of_type_reference(resource.type_reference)
     if package and schema.GROUPS[package.partition("/")[0]] == resource.group:
         return (package, resource.kind), (package, resource.list_kind)
-    name = custom_definition_name(resource.group, resource.version, resource.kind)
+    name = custom_resource_schema_name(resource.group, resource.version, resource.kind)
     return name, f"{name}List"
 
 
@@ -163,7 +163,7 @@ class _ResourcePathBuilder:
     def __init__(self, resource: Resource) -> None:
         self._resource = resource
         self._item, self._list = resource_schema_keys(resource)
-        self._group = operation_id_group(resource.group, resource.version)
+        self._group = group_version_for_operation_id(resource.group, resource.version)
         self._tag = operation_tag(resource.group, resource.version)
         self._scope = "Namespaced" if resource.namespaced else ""
         patches = [
@@ -175,7 +175,7 @@ class _ResourcePathBuilder:
     def build_paths(self) -> Iterator[PathItem]:
         resource = self._resource
         if "list" in resource.verbs and resource.namespaced:
-            operation = self._list_operation(f"list{self._group}{resource.kind}ForAllNamespaces")
+            operation = self._build_list_operation(f"list{self._group}{resource.kind}ForAllNamespaces")
             yield PathItem(resource.path(), (PRETTY,), (operation,))
         if collection := tuple(self._collection_operations()):
             yield PathItem(resource.path("{namespace}"), self._path_parameters(), collection)
@@ -196,7 +196,7 @@ class _ResourcePathBuilder:
         resource = self._resource
         name = f"{self._scope}{resource.kind}"
         if "list" in resource.verbs:
-            yield self._list_operation(f"list{self._group}{name}")
+            yield self._build_list_operation(f"list{self._group}{name}")
         if "create" in resource.verbs:
             yield self._build_single_object_operation("create")
         if "deletecollection" in resource.verbs:
@@ -214,7 +214,7 @@ class _ResourcePathBuilder:
                 responses=((200, _STATUS),),
             )
 
-    def _list_operation(self, operation_id: str) -> Operation:
+    def _build_list_operation(self, operation_id: str) -> Operation:
         return Operation(
             method="get",
             id=operation_id,
@@ -281,7 +281,7 @@ class _ResourcePathBuilder:
         resource = self._resource
         path = resource.path("{namespace}", "{name}", subresource.name)
         if subresource.is_connect_subresource:
-            yield from self._connect_paths(subresource, path)
+            yield from self._build_connect_subresource_paths(subresource, path)
             return
         if subresource.options:
             yield PathItem(
@@ -290,7 +290,7 @@ class _ResourcePathBuilder:
                 (self._build_get_operation_with_options(subresource),),
             )
             return
-        package = package_of(subresource.module)
+        package = go_package_of_type_reference(subresource.module)
         key: SchemaKey = self._item
         if (subresource.group, subresource.version, subresource.kind) != resource.gvk:
             key = (package, subresource.kind)
@@ -313,7 +313,7 @@ class _ResourcePathBuilder:
         return f"{self._scope}{self._resource.kind}{capitalize_first_letter(subresource.name)}"
 
     def _build_get_operation_with_options(self, subresource: Subresource) -> Operation:
-        package = package_of(subresource.module)
+        package = go_package_of_type_reference(subresource.module)
         return Operation(
             method="get",
             id=f"read{self._group}{self._build_operation_id_suffix(subresource)}",
@@ -327,8 +327,8 @@ class _ResourcePathBuilder:
             responses=((200, PLAIN_TEXT_SCHEMA_KEY),),
         )
 
-    def _connect_paths(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
-        package = package_of(subresource.module)
+    def _build_connect_subresource_paths(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
+        package = go_package_of_type_reference(subresource.module)
         parameters = query_parameters_for_options_type(package, subresource.kind)
 
         def build_connect_operations(suffix: str) -> tuple[Operation, ...]:
@@ -377,7 +377,7 @@ def build_group_version_path_item(group: str, version: str) -> PathItem:
     path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
     return _build_read_only_path_item(
         path,
-        f"get{operation_id_group(group, version)}APIResources",
+        f"get{group_version_for_operation_id(group, version)}APIResources",
         operation_tag(group, version),
         "Get the resources of the version.",
         ("meta/v1", "APIResourceList"),
@@ -392,7 +392,7 @@ def build_group_path_item(group: GroupInfo) -> PathItem:
         )
     return _build_read_only_path_item(
         f"/apis/{group.name}/",
-        f"get{operation_id_group(group.name, '')}APIGroup",
+        f"get{group_version_for_operation_id(group.name, '')}APIGroup",
         operation_tag(group.name, ""),
         "Get the versions of the group.",
         ("meta/v1", "APIGroup"),

@@ -34,14 +34,18 @@ def _format_kernel_version(obj: v1.Node) -> str:
     return (info.kernel_version or UNKNOWN) + architecture
 
 
-def _first_seen(obj: v1.Event, now: float) -> str:
+def _format_event_first_seen(obj: v1.Event, now: float) -> str:
     return format_time_since(obj.first_timestamp or obj.event_time, now)
 
 
 def _format_event_last_seen(obj: v1.Event, now: float) -> str:
     if obj.series is not None:
         return format_time_since(obj.series.last_observed_time, now)
-    return format_time_since(obj.last_timestamp, now) if obj.last_timestamp else _first_seen(obj, now)
+    return (
+        format_time_since(obj.last_timestamp, now)
+        if obj.last_timestamp
+        else _format_event_first_seen(obj, now)
+    )
 
 
 def _format_involved_object(obj: v1.Event) -> str:
@@ -143,7 +147,9 @@ PRINTERS: Final[Printers] = {
         ),
         build_column("Source", "Who reports it, and from where.", _format_event_source, wide=True),
         build_column("Message", "What happened.", lambda obj: obj.message.strip()),
-        build_time_column("First Seen", "Time since the event was first seen.", _first_seen, wide=True),
+        build_time_column(
+            "First Seen", "Time since the event was first seen.", _format_event_first_seen, wide=True
+        ),
         build_column(
             "Count",
             "How often it was seen.",

@@ -23,7 +23,7 @@ class HasMetadata(Protocol):
     def metadata(self) -> ObjectMeta: ...
 
 
-def _no_conditions(_: Any) -> tuple[TableRowCondition, ...]:
+def _empty_table_row_conditions(_: Any) -> tuple[TableRowCondition, ...]:
     return ()
 
 
@@ -39,7 +39,7 @@ class TablePrinter(Struct, frozen=True):
 
     columns: tuple[TableColumnDefinition, ...]
     cells: Callable[[Any, float], Cells]
-    conditions: Callable[[Any], tuple[TableRowCondition, ...]] = _no_conditions
+    conditions: Callable[[Any], tuple[TableRowCondition, ...]] = _empty_table_row_conditions
     order: Callable[[Any], tuple[int, str]] | None = None
     of_list: "Callable[[Iterable[Any]], TablePrinter] | None" = None
 

@@ -78,13 +78,13 @@ class _PodSummary:
         }
         self.total = len(pod.spec.containers) + len(sidecars)
         sidecar_restarts = _RestartCounter()
-        initializing = self._process_init_containers(sidecars, sidecar_restarts)
+        initializing = self._summarize_init_containers(sidecars, sidecar_restarts)
         if not initializing or has_condition(pod.status.conditions, "Initialized"):
             self.restarts = sidecar_restarts
             self._summarize_container_statuses()
-        self._apply_deletion_status()
+        self._set_reason_if_being_deleted()
 
-    def _process_init_containers(self, sidecars: set[str], sidecar_restarts: _RestartCounter) -> bool:
+    def _summarize_init_containers(self, sidecars: set[str], sidecar_restarts: _RestartCounter) -> bool:
         """Processes the init containers up to the first unfinished one. Returns whether the pod is still
         initializing.
         """
@@ -131,7 +131,7 @@ class _PodSummary:
             else:
                 self.reason = failure or ("NotReady" if running else self.reason)
 
-    def _apply_deletion_status(self) -> None:
+    def _set_reason_if_being_deleted(self) -> None:
         if self.pod.metadata.deletion_timestamp is None:
             return
         if self.pod.status.reason == NODE_LOST:
@@ -164,7 +164,7 @@ def _pod_table_cells(pod: v1.Pod, now: float) -> Cells:
     )
 
 
-def _row_conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
+def _pod_table_row_conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
     finished = _ROW_CONDITIONS_BY_PHASE.get(pod.status.phase)
     return (finished,) if finished else ()
 
@@ -184,6 +184,6 @@ POD: Final = TablePrinter(
         ),
     ),
     _pod_table_cells,
-    _row_conditions,
+    _pod_table_row_conditions,
 )
 """The pod printer. It computes all cells together, in one pass over the containers."""

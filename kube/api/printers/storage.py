@@ -34,7 +34,7 @@ def _format_access_modes(modes: Collection[str]) -> str:
     return ",".join(short for mode, short in _ACCESS_MODES if mode in modes)
 
 
-def _blank_cell_unless_pvc_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
+def _show_only_for_bound_pvc(value: Callable[[Any], str]) -> Callable[[Any], str]:
     """Wraps a cell function so that it returns an empty string for an unbound PVC."""
     return lambda obj: value(obj) if obj.spec.volume_name else ""
 
@@ -130,11 +130,11 @@ PRINTERS: Final[Printers] = {
         _STATUS,
         build_column("Volume", "The volume that is bound to it.", "spec.volume_name"),
         build_column(
-            *_CAPACITY, _blank_cell_unless_pvc_bound(lambda obj: obj.status.capacity.get("storage", "0"))
+            *_CAPACITY, _show_only_for_bound_pvc(lambda obj: obj.status.capacity.get("storage", "0"))
         ),
         build_column(
             *_ACCESS_MODES_HEADER,
-            _blank_cell_unless_pvc_bound(lambda obj: _format_access_modes(obj.status.access_modes)),
+            _show_only_for_bound_pvc(lambda obj: _format_access_modes(obj.status.access_modes)),
         ),
         *_CLASS_NAME_COLUMNS,
         AGE,

@@ -15,7 +15,7 @@ from kube.api.protobuf.messages import MAGIC, go_type_for_kind
 from kube.api.schema import Field, GoType, protobuf_fields
 from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values_error
 from kube.apimachinery.serializer import DecodeError
-from kube.apimachinery.time import format_duration, micro_from_seconds, time_from_unix_seconds
+from kube.apimachinery.time import format_duration, micro_time_from_unix_seconds, time_from_unix_seconds
 from kube.base.wire.protowire import Value, WireError, decode_varint, iter_fields, to_signed
 
 _MAX_DEPTH: Final = 100
@@ -160,7 +160,7 @@ def _make_field_setter(field: Field) -> _FieldSetter:
         wrappers = wrappers[:-1]
     if wrappers[:1] == ("map",):
         return set_map_entry
-    if field.is_message:
+    if field.is_list_wrapped_in_message:
         return set_wrapped_list
     if wrappers != ("[]",):
         return set_value
@@ -186,7 +186,7 @@ def _decode_micro_time(value: Value, _: _DecodeState) -> str | None:
     parts = dict(iter_fields(_expect_bytes(value)))
     if not parts:
         return None
-    return micro_from_seconds(_expect_int(parts.get(1, 0)) + _expect_int(parts.get(2, 0)) / 1e9)
+    return micro_time_from_unix_seconds(_expect_int(parts.get(1, 0)) + _expect_int(parts.get(2, 0)) / 1e9)
 
 
 def _decode_duration(value: Value, _: _DecodeState) -> str:

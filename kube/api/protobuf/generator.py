@@ -97,16 +97,16 @@ def _generate_field_code(target: str, field: Field) -> list[str]:
     wrappers = [wrapper for wrapper in kind.wrappers if wrapper != "*"]
     if kind.name == "byte":  # Go's []byte is a scalar, not a list
         wrappers.pop()
-    if field.is_message and wrappers == ["[]"]:
+    if field.is_list_wrapped_in_message and wrappers == ["[]"]:
         return _generate_wrapped_list_code(target, field.proto, kind)
     if wrappers == ["[]"]:
-        return _generate_repeated_code(target, field.proto, kind)
+        return _generate_repeated_field_code(target, field.proto, kind)
     if not wrappers:
         return _generate_value_code(target, field.proto, kind)
     entry = _generate_wrapped_list_code if wrappers[1:] else _generate_value_code
     body = [
         "if not key.isascii(): key = utf_8(key)",
-        f'entry = f"{_tag_literal(1, BYTES)}{{V[len(key)]}}{{key}}"',
+        f'entry = f"{_field_tag_as_source_literal(1, BYTES)}{{V[len(key)]}}{{key}}"',
         *entry("entry", 2, kind),
         _generate_length_prefixed_code(target, field.proto, "entry"),
     ]
@@ -117,7 +117,7 @@ def _indent_lines(lines: list[str]) -> list[str]:
     return [f"    {line}" for line in lines]
 
 
-def _generate_repeated_code(target: str, number: int, kind: GoType) -> list[str]:
+def _generate_repeated_field_code(target: str, number: int, kind: GoType) -> list[str]:
     return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind))]
 
 
@@ -127,7 +127,7 @@ def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[
     """
     return [
         'items = ""',
-        *_generate_repeated_code("items", 1, kind),
+        *_generate_repeated_field_code("items", 1, kind),
         _generate_length_prefixed_code(target, number, "items"),
     ]
 
@@ -137,7 +137,7 @@ def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
     wire_type = BYTES if kind.is_struct else _WIRE_TYPES.get(kind.name, BYTES)
     if wire_type != BYTES:
         content = "V[value]" if wire_type == VARINT else "double(value)"
-        return [f'{target} += f"{_tag_literal(number, wire_type)}{{{content}}}"']
+        return [f'{target} += f"{_field_tag_as_source_literal(number, wire_type)}{{{content}}}"']
     if kind.name == "string":
         conversion = "if not value.isascii(): value = utf_8(value)"
     elif kind.name in _CUSTOM_ENCODERS:
@@ -148,10 +148,10 @@ def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
 
 
 def _generate_length_prefixed_code(target: str, number: int, variable: str) -> str:
-    return f'{target} += f"{_tag_literal(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
+    return f'{target} += f"{_field_tag_as_source_literal(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
 
 
-def _tag_literal(number: int, wire_type: int) -> str:
+def _field_tag_as_source_literal(number: int, wire_type: int) -> str:
     """Returns a field tag as source text for an f-string. Bytes that equal ``{`` or ``}`` are written as
     doubled braces.
     """

@@ -78,7 +78,7 @@ def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -
     return used
 
 
-def get_extended_claim_owner_pod_name(claim: "ResourceClaim") -> str:
+def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
     """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty string."""
     if claim.metadata.annotations.get(EXTENDED_RESOURCE_CLAIM_ANNOTATION) != "true":
         return ""
@@ -86,7 +86,9 @@ def get_extended_claim_owner_pod_name(claim: "ResourceClaim") -> str:
     return owner.name if owner is not None and (owner.api_version, owner.kind) == ("v1", "Pod") else ""
 
 
-def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
+def is_pod_extended_resource_claim(
+    claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]
+) -> bool:
     """Returns whether the ResourceClaim was created for the pod's extended resources. Until the pod's status
     names that claim, the pod's oldest such claim is assumed to be the right one.
     """
@@ -98,7 +100,7 @@ def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterab
     return not any(
         is_controlled_by(each, pod) and _creation_order_key(each) < _creation_order_key(claim)
         for each in others
-        if get_extended_claim_owner_pod_name(each)
+        if extended_resource_claim_pod_name(each)
     )
 
 

@@ -92,7 +92,7 @@ def pod_usage(pod: v1.Pod, now: float) -> Amounts:
         return {}
     return {
         "pods": ONE_IN_NANO_UNITS,
-        **_key_amounts_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod)),
+        **_to_quota_resource_names(pod_requests(pod, use_status=True), pod_limits(pod)),
     }
 
 
@@ -102,7 +102,7 @@ def quota_release_time(pod: v1.Pod) -> float | None:
     return None if deleted is None or grace is None else to_seconds(deleted) + grace
 
 
-def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
+def spec_quantities_by_quota_name(obj: Any) -> Mapping[str, Quantity]:
     """Returns the quantities in an object's spec, by quota resource name. They determine whether quota usage
     is printed with binary or decimal suffixes.
     """
@@ -113,13 +113,13 @@ def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
             held.insert(0, obj.spec.resources)
         requests = {name: size for each in reversed(held) for name, size in each.requests.items()}
         limits = {name: size for each in reversed(held) for name, size in each.limits.items()}
-        return _key_amounts_by_quota_name(requests, limits)
+        return _to_quota_resource_names(requests, limits)
     if isinstance(obj, v1.PersistentVolumeClaim) and (size := obj.spec.resources.requests.get("storage")):
         return dict.fromkeys(_storage_quota_names(obj), size)
     return {}
 
 
-def _key_amounts_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
+def _to_quota_resource_names(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
     used: dict[str, V] = {}
     for name in _COMPUTE_RESOURCES:
         if name in requests:
@@ -230,4 +230,4 @@ def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
 
 def _declared_quota_names(container: v1.Container) -> frozenset[str]:
     resources = container.resources
-    return frozenset(_key_amounts_by_quota_name(to_amounts(resources.requests), to_amounts(resources.limits)))
+    return frozenset(_to_quota_resource_names(to_amounts(resources.requests), to_amounts(resources.limits)))

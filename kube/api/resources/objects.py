@@ -61,7 +61,7 @@ class ObjectHandler:
         return self.type()
 
     @cached_property
-    def max_objects(self) -> int:
+    def max_nested_json_objects(self) -> int:
         """The maximum number of nested JSON objects in one object of this kind."""
         return MAX_OBJECTS_OF_PODS if self.zero.kind in _POD_KINDS else MAX_OBJECTS
 
@@ -79,7 +79,7 @@ class ObjectHandler:
     def _can_read_version(self, api_version: str) -> bool:
         return bool(api_version == self.zero.api_version)
 
-    def convert_to_own_version(self, obj: Any) -> Any:
+    def convert_to_handler_version(self, obj: Any) -> Any:
         """Converts ``obj`` from another version to this one. Raises LookupError if there is no conversion."""
         from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # imports API types
 
@@ -90,7 +90,7 @@ class ObjectHandler:
         try:
             return decode(self.type, data)
         except DecodeError as error:
-            raise _with_go_type_names(error) from None
+            raise _reword_error_with_go_types(error) from None
 
     def decode_strict(
         self, data: bytes, mode: str = IGNORE, *, encoded: bool = False, converts: bool = False
@@ -104,7 +104,7 @@ class ObjectHandler:
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)
         except DecodeError as error:
-            raise _with_go_type_names(error) from None
+            raise _reword_error_with_go_types(error) from None
         return (
             decoded
             if len(data) <= _LARGE_BODY_BYTES
@@ -142,7 +142,7 @@ class ObjectHandler:
     def to_json_tree(self, obj: Any) -> JsonTree:
         return parse_json(encode(obj))
 
-    def for_unserved_version(self, api_version: str) -> "ObjectHandler":
+    def handler_for_unserved_version(self, api_version: str) -> "ObjectHandler":
         """Returns the ``ObjectHandler`` for an unserved version that managedFields still refers to. Raises
         MissingVersionError or RemovedVersionError.
         """
@@ -150,7 +150,7 @@ class ObjectHandler:
 
     def with_target_api_version(self, tree: JsonTree, source: "ObjectHandler") -> JsonTree:
         """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
-        return self.to_json_tree(self.convert_to_own_version(source.decode(encode(tree))))
+        return self.to_json_tree(self.convert_to_handler_version(source.decode(encode(tree))))
 
     @cached_property
     def replaced_fields_finder(self) -> Callable[[Any, Any], FieldSet | None]:
@@ -172,7 +172,7 @@ class ObjectHandler:
         return encode(left), encode(right)
 
 
-def _with_go_type_names(error: DecodeError) -> DecodeError:
+def _reword_error_with_go_types(error: DecodeError) -> DecodeError:
     """Rewrites a decode error to use Go's type names, such as ``v1.RestartPolicy`` instead of ``string``."""
     if error.mismatch is None:
         return error

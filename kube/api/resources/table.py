@@ -249,7 +249,7 @@ def stored_resources_table(features: EnabledFeatureGates) -> ResourceTable:
     )
 
 
-def make_is_resource_served_check(
+def make_served_resource_predicate(
     features: EnabledFeatureGates, runtime_config: Mapping[str, bool]
 ) -> Callable[[str], bool]:
     """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config`` wins."""

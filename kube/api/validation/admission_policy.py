@@ -61,12 +61,12 @@ def validate_policy_status_update(
     validate_conditions(status.conditions, at.child("conditions"))
 
 
-def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> ExpressionValidator:
+def validate_common_policy_fields(spec: Spec, old: Spec | None, field: Field) -> ExpressionValidator:
     """Validates the fields common to validating and mutating policies. Returns the validator for the policy's
     remaining expressions.
     """
     params, is_mutating = spec.param_kind is not None, isinstance(spec, admission.MutatingAdmissionPolicySpec)
-    field.check_enum_members(spec, failure_policy=admission_rules.FAILURE_POLICIES)
+    field.check_enum_attributes(spec, failure_policy=admission_rules.FAILURE_POLICIES)
     if spec.param_kind is not None:
         _validate_param_kind(spec.param_kind, field.child("paramKind"))
     at = field.child("matchConstraints")
@@ -76,7 +76,7 @@ def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressi
         _validate_match_resources(spec.match_constraints, at)
         at.require_attributes(spec.match_constraints, "resource_rules")
         if is_mutating:
-            validate_mutable_operations(spec.match_constraints, at)
+            validate_mutating_policy_operations(spec.match_constraints, at)
     if old is None or (spec.param_kind, spec.match_conditions) != (old.param_kind, old.match_conditions):
         admission_rules.validate_match_conditions(
             spec.match_conditions, field.child("matchConditions"), params=params
@@ -87,7 +87,7 @@ def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressi
     return expressions
 
 
-def validate_mutable_operations(match: admission.MatchResources, field: Field) -> None:
+def validate_mutating_policy_operations(match: admission.MatchResources, field: Field) -> None:
     """Checks that a mutating policy only matches operations that it can mutate, which excludes DELETE."""
     for rule in match.resource_rules:
         for operation in rule.operations:
@@ -98,13 +98,13 @@ def validate_mutable_operations(match: admission.MatchResources, field: Field) -
 
 def _validate_spec(policy: admission.ValidatingAdmissionPolicy, old: Spec | None, field: Field) -> None:
     spec = policy.spec
-    expressions = validate_shared_spec(spec, old, field)
+    expressions = validate_common_policy_fields(spec, old, field)
     if not spec.validations and not spec.audit_annotations:
         field.child("validations").required(_NO_VALIDATIONS_MESSAGE)
         field.child("auditAnnotations").required(_NO_VALIDATIONS_MESSAGE)
     for at, validation in field.child("validations").iter_items(spec.validations):
-        _validate_validation(validation, expressions, at)
-    _validate_annotations(policy, expressions, field.child("auditAnnotations"))
+        _validate_cel_validation_rule(validation, expressions, at)
+    _validate_audit_annotations(policy, expressions, field.child("auditAnnotations"))
 
 
 def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
@@ -116,9 +116,9 @@ def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
         at.report_invalid(text, f"unexpected GroupVersion string: {text}")
     else:
         if group:
-            at.check_and_join_errors(group, names.check_dns1123_subdomain)
+            at.check_with_single_joined_error(group, names.check_dns1123_subdomain)
         if version:
-            at.check_and_join_errors(version, names.check_dns1035_label)
+            at.check_with_single_joined_error(version, names.check_dns1035_label)
         else:
             at.report_invalid(text, "version must be specified")
     field.require_attributes(kind, "kind")
@@ -126,13 +126,15 @@ def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
 
 
 def _validate_match_resources(match: admission.MatchResources, field: Field) -> None:
-    field.check_enum_members(match, match_policy=admission_rules.MATCH_POLICIES)
-    for at, selector in field.iter_members(match, "namespace_selector", "object_selector"):
+    field.check_enum_attributes(match, match_policy=admission_rules.MATCH_POLICIES)
+    for at, selector in field.iter_attribute_paths_and_values(match, "namespace_selector", "object_selector"):
         if selector is None:
             at.required()
         else:
             validate_label_selector(selector, at)
-    for rules_field, rules in field.iter_members(match, "resource_rules", "exclude_resource_rules"):
+    for rules_field, rules in field.iter_attribute_paths_and_values(
+        match, "resource_rules", "exclude_resource_rules"
+    ):
         rules_field.validate_each(rules, admission_rules.validate_named_rule)
 
 
@@ -147,7 +149,7 @@ def _validate_variable(variable: admission.Variable, expressions: ExpressionVali
         expressions.define_variable(variable.name, variable.expression, field.child("expression"))
 
 
-def _validate_validation(
+def _validate_cel_validation_rule(
     validation: admission.Validation, expressions: ExpressionValidator, field: Field
 ) -> None:
     if not validation.expression.strip():
@@ -164,10 +166,10 @@ def _validate_validation(
         at.report_invalid(message, "must be non-empty if specified")
     elif set("\n\r").intersection(message.strip()):
         at.report_invalid(message, "must not contain line breaks")
-    field.check_enum_members(validation, reason=_REASONS)
+    field.check_enum_attributes(validation, reason=_REASONS)
 
 
-def _validate_annotations(
+def _validate_audit_annotations(
     policy: admission.ValidatingAdmissionPolicy, expressions: ExpressionValidator, field: Field
 ) -> None:
     annotations, name = policy.spec.audit_annotations, policy.metadata.name
@@ -183,7 +185,7 @@ def _validate_annotations(
         expression, place = annotation.value_expression.strip(), annotation_field.child("valueExpression")
         if not expression:
             place.required("valueExpression is not specified")
-        elif names.exceeds_bytes(expression, MAX_VALUE_EXPRESSION_BYTES):
+        elif names.exceeds_utf8_byte_limit(expression, MAX_VALUE_EXPRESSION_BYTES):
             place.required(f"must not exceed {MAX_VALUE_EXPRESSION_BYTES} bytes in length")
         else:
             expressions.check(expression, (STRING, NULL), place, shown=annotation.value_expression)

@@ -41,7 +41,7 @@ def validate_rule(
         if not version:
             version_field.required()
     _validate_resources(rule.resources, field.child("resources"))
-    field.check_enum_members(rule, scope=_SCOPES)
+    field.check_enum_attributes(rule, scope=_SCOPES)
 
 
 def _validate_wildcard(values: Sequence[str], others: str, field: Field) -> None:
@@ -133,7 +133,9 @@ def validate_review_versions(versions: Sequence[str], field: Field, *, needs_kno
 def validate_kind(kind: str, field: Field) -> None:
     if kind:
         prefix = "may have mixed case, but should otherwise match: "
-        field.check_and_join_errors(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
+        field.check_with_single_joined_error(
+            kind, lambda text: names.check_dns1035_label(text.lower()), prefix
+        )
 
 
 def validate_client_config(
@@ -173,7 +175,7 @@ def _validate_service(
     if not service.name:
         field.child("namespace").required()
     port = 443 if service.port is None else service.port
-    field.child("port").check_and_join_errors(port, names.check_port_number, "port is not valid: ")
+    field.child("port").check_with_single_joined_error(port, names.check_port_number, "port is not valid: ")
     if service.path and service.path != "/":
         _validate_url_path(service.path, field.child("path"))
 

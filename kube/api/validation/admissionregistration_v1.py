@@ -11,7 +11,7 @@ from kube.api.validation.rules import Create, KindValidators, make_update_valida
 from kube.api.validation_base.field import Field
 
 
-def _reserving_static_names(validate: Create) -> Create:
+def _with_reserved_name_check(validate: Create) -> Create:
     """Extends the validator of new objects. Objects that already have such a name can still be updated."""
 
     def validate_with_name(obj: Any, field: Field) -> None:
@@ -26,25 +26,25 @@ def _reserving_static_names(validate: Create) -> Create:
 
 RULES: Final[Mapping[type, KindValidators]] = {
     admission.MutatingAdmissionPolicy: KindValidators(
-        _reserving_static_names(mutating_policy.validate_policy), mutating_policy.validate_policy_update
+        _with_reserved_name_check(mutating_policy.validate_policy), mutating_policy.validate_policy_update
     ),
     admission.MutatingAdmissionPolicyBinding: KindValidators(
-        _reserving_static_names(mutating_policy.validate_binding),
+        _with_reserved_name_check(mutating_policy.validate_binding),
         make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
     ),
     admission.MutatingWebhookConfiguration: KindValidators(
-        _reserving_static_names(webhooks.validate_configuration), webhooks.validate_configuration_update
+        _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
     ),
     admission.ValidatingAdmissionPolicy: KindValidators(
-        _reserving_static_names(admission_policy.validate_policy),
+        _with_reserved_name_check(admission_policy.validate_policy),
         admission_policy.validate_policy_update,
         {"status": admission_policy.validate_policy_status_update},
     ),
     admission.ValidatingAdmissionPolicyBinding: KindValidators(
-        _reserving_static_names(admission_policy.validate_binding),
+        _with_reserved_name_check(admission_policy.validate_binding),
         make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
     ),
     admission.ValidatingWebhookConfiguration: KindValidators(
-        _reserving_static_names(webhooks.validate_configuration), webhooks.validate_configuration_update
+        _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
     ),
 }

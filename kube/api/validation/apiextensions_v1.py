@@ -10,7 +10,7 @@ from typing import Final
 
 from kube.api.apiextensions.approval import API_APPROVED_ANNOTATION, get_approval_status
 from kube.api.apiextensions.conditions import get_conversion_webhook_ca_bundle
-from kube.api.apiextensions.version_rules import validate_shared_attributes, validate_versions
+from kube.api.apiextensions.version_rules import validate_fields_common_to_versions, validate_versions
 from kube.api.types import apiextensions_v1
 from kube.api.validation.admission_rules import (
     validate_client_config,
@@ -40,8 +40,8 @@ def validate_crd(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -
     validate_object_meta(crd.metadata, False, check_name, field, any_finalizer=True)
     _validate_spec(crd.spec, field.child("spec"))
     _validate_status(crd, field.child("status"))
-    _validate_approval(crd, field)
-    _validate_pruning(crd.spec, field.child("spec", "preserveUnknownFields"))
+    _validate_api_approved_annotation(crd, field)
+    _forbid_preserve_unknown_fields(crd.spec, field.child("spec", "preserveUnknownFields"))
 
 
 def validate_crd_update(
@@ -62,9 +62,9 @@ def validate_crd_update(
     field.child("spec", "names").check_immutable(new.spec.names, old.spec.names, "plural")
     _validate_status(new, field.child("status"))
     if get_approval_status(new)[0] != get_approval_status(old)[0]:
-        _validate_approval(new, field)
+        _validate_api_approved_annotation(new, field)
     if not old.spec.preserve_unknown_fields:
-        _validate_pruning(new.spec, field.child("spec", "preserveUnknownFields"))
+        _forbid_preserve_unknown_fields(new.spec, field.child("spec", "preserveUnknownFields"))
 
 
 def validate_crd_status_update(
@@ -108,7 +108,7 @@ def _validate_status(crd: apiextensions_v1.CustomResourceDefinition, field: Fiel
             )
 
 
-def _validate_approval(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
+def _validate_api_approved_annotation(crd: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     """Checks that a CRD in a protected Kubernetes API group has a valid approval annotation."""
     state, text = get_approval_status(crd)
     at = field.child("metadata", "annotations").key(API_APPROVED_ANNOTATION)
@@ -118,7 +118,9 @@ def _validate_approval(crd: apiextensions_v1.CustomResourceDefinition, field: Fi
         at.report_invalid(crd.metadata.annotations[API_APPROVED_ANNOTATION], text)
 
 
-def _validate_pruning(spec: apiextensions_v1.CustomResourceDefinitionSpec, field: Field) -> None:
+def _forbid_preserve_unknown_fields(
+    spec: apiextensions_v1.CustomResourceDefinitionSpec, field: Field
+) -> None:
     if spec.preserve_unknown_fields:
         detail = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
         field.report_invalid(True, detail)
@@ -133,15 +135,19 @@ def _validate_spec(
     at = field.child("group")
     if not spec.group:
         at.required()
-    elif at.check_and_join_errors(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
+    elif (
+        at.check_with_single_joined_error(spec.group, names.check_dns1123_subdomain) and "." not in spec.group
+    ):
         at.report_invalid(spec.group, "should be a domain with at least one dot")
     field.child("scope").require_one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
     if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
-        field.child("version").check_and_join_errors(spec.versions[0].name, names.check_dns1035_label)
+        field.child("version").check_with_single_joined_error(
+            spec.versions[0].name, names.check_dns1035_label
+        )
     field.child("names").require_attributes(spec.names, "plural", "singular", "kind", "list_kind")
     _validate_names(spec.names, field.child("names"))
-    validate_shared_attributes(spec.versions, field, known)
+    validate_fields_common_to_versions(spec.versions, field, known)
     if spec.conversion is not None:
         at = field.child("conversion")
         if spec.preserve_unknown_fields and spec.conversion.strategy != "None":
@@ -151,14 +157,14 @@ def _validate_spec(
 
 
 def _validate_names(given: apiextensions_v1.CustomResourceDefinitionNames, field: Field) -> None:
-    for at, name in field.iter_members(given, "plural", "singular"):
+    for at, name in field.iter_attribute_paths_and_values(given, "plural", "singular"):
         if name:
-            at.check_and_join_errors(name, names.check_dns1035_label)
-    for at, name in field.iter_members(given, "kind", "list_kind"):
+            at.check_with_single_joined_error(name, names.check_dns1035_label)
+    for at, name in field.iter_attribute_paths_and_values(given, "kind", "list_kind"):
         validate_kind(name, at)
     for wire, listed in (("shortNames", given.short_names), ("categories", given.categories)):
         for at, name in field.child(wire).iter_items(listed):
-            at.check_and_join_errors(name, names.check_dns1035_label)
+            at.check_with_single_joined_error(name, names.check_dns1035_label)
         if wire == "shortNames" and given.kind and given.kind == given.list_kind:
             field.child("listKind").report_invalid(given.list_kind, "kind and listKind may not be the same")
 

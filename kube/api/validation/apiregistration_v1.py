@@ -66,7 +66,7 @@ def _validate_local_api_service(spec: APIServiceSpec, field: Field) -> None:
 
 def _validate_service(service: ServiceReference, field: Field) -> None:
     field.require_attributes(service, "namespace", "name")
-    field.child("port").check_and_join_errors(
+    field.child("port").check_with_single_joined_error(
         service.port or 0, names.check_port_number, "port is not valid: "
     )
 

@@ -24,7 +24,7 @@ def api_version_error(api_version: str) -> str:
 
 
 def validate_reference(reference: autoscaling_v2.CrossVersionObjectReference, field: Field) -> None:
-    for at, value in field.iter_members(reference, "kind", "name"):
+    for at, value in field.iter_attribute_paths_and_values(reference, "kind", "name"):
         at.check_required(value, names.check_path_segment_name)
 
 
@@ -94,7 +94,7 @@ def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
         at.required("must specify a metric target type")
     if target.type not in _TARGET_TYPES:
         at.report_invalid(target.type, "must be either Utilization, Value, or AverageValue", named=True)
-    for at, quantity in field.iter_members(target, "value", "average_value"):
+    for at, quantity in field.iter_attribute_paths_and_values(target, "value", "average_value"):
         if quantity is not None and parse_quantity(quantity) <= 0:
             at.report_invalid(quantity, "must be positive")
     utilization = target.average_utilization
@@ -120,7 +120,10 @@ def validate_metric(metric: autoscaling_v2.MetricSpec, field: Field) -> None:
     if not metric.type:
         at.required("must specify a metric source type")
     at.check_enum(metric.type, sorted(_SOURCES))
-    sources = {kind: next(field.iter_members(metric, attribute)) for kind, (attribute, _) in _SOURCES.items()}
+    sources = {
+        kind: next(field.iter_attribute_paths_and_values(metric, attribute))
+        for kind, (attribute, _) in _SOURCES.items()
+    }
     given = [kind for kind, (_, source) in sources.items() if source is not None]
     if given:
         place, source = sources[given[0]]

@@ -65,7 +65,7 @@ def _validate_spec(
 ) -> None:
     least, most = spec.min_replicas, spec.max_replicas
     if "HPAScaleToZero" in field.features:
-        field.check_non_negative_members(spec, "min_replicas")
+        field.check_non_negative_attributes(spec, "min_replicas")
     elif least is not None and least < 1:
         field.child("minReplicas").report_invalid(least, "must be greater than or equal to 1")
     at = field.child("maxReplicas")
@@ -103,7 +103,7 @@ def _validate_scaling_rules(rules: autoscaling_v2.HPAScalingRules | None, field:
         at.report_invalid(window, "must be greater than or equal to zero")
     if window is not None and window > MAX_STABILIZATION_WINDOW:
         at.report_invalid(window, f"must be less than or equal to {MAX_STABILIZATION_WINDOW}")
-    field.check_enum_members(rules, select_policy=_SELECT_POLICIES)
+    field.check_enum_attributes(rules, select_policy=_SELECT_POLICIES)
     if not rules.policies:
         field.child("policies").required("must specify at least one Policy")
     field.child("policies").validate_each(rules.policies, _validate_policy)
@@ -112,7 +112,7 @@ def _validate_scaling_rules(rules: autoscaling_v2.HPAScalingRules | None, field:
 
 
 def _validate_policy(policy: autoscaling_v2.HPAScalingPolicy, field: Field) -> None:
-    field.check_enum_members(policy, type=_POLICY_TYPES)
+    field.check_enum_attributes(policy, type=_POLICY_TYPES)
     if policy.value <= 0:
         field.child("value").report_invalid(policy.value, NOT_POSITIVE)
     at = field.child("periodSeconds")
@@ -126,7 +126,7 @@ def validate_autoscaler_status_update(
     new: autoscaling_v2.HorizontalPodAutoscaler, old: autoscaling_v2.HorizontalPodAutoscaler, field: Field
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("status").check_non_negative_members(new.status, "current_replicas", "desired_replicas")
+    field.child("status").check_non_negative_attributes(new.status, "current_replicas", "desired_replicas")
 
 
 RULES: Final[Mapping[type, KindValidators]] = {

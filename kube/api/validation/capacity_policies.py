@@ -27,7 +27,9 @@ def validate_request_policy(capacity: Quantity, policy: CapacityRequestPolicy, f
         if policy.default is None:
             field.child("default").required("required when validValues is defined")
         else:
-            _validate_valid_values(policy.default, capacity, policy.valid_values, field.child("validValues"))
+            _validate_allowed_capacity_values(
+                policy.default, capacity, policy.valid_values, field.child("validValues")
+            )
     elif policy.valid_range is not None:
         if policy.default is None:
             field.child("default").required("required when validRange is defined")
@@ -35,7 +37,7 @@ def validate_request_policy(capacity: Quantity, policy: CapacityRequestPolicy, f
             _validate_range(policy.default, capacity, policy.valid_range, field.child("validRange"))
 
 
-def _validate_valid_values(
+def _validate_allowed_capacity_values(
     default: Quantity, capacity: Quantity, options: tuple[Quantity, ...], field: Field
 ) -> None:
     for index in range(1, len(options)):
@@ -78,7 +80,9 @@ def _validate_range(
     given = {"default": default, "min": least, "max": most, "step": step}
     amounts = {name: amount for name, amount in given.items() if amount is not None}
     is_fractional = any(_to_comparable_nano_units(amount, field) % NANO for amount in amounts.values())
-    if (is_fractional and not _validate_amounts(amounts, _milli_value_error, field)) or step is None:
+    if (
+        is_fractional and not _validate_amounts(amounts, _milli_precision_error_message, field)
+    ) or step is None:
         return
     at, first = field.child("step"), add(least, step)
     if parse_quantity(step) <= 0:
@@ -86,7 +90,7 @@ def _validate_range(
         return
     if compare_quantities(first, capacity) > 0:
         at.report_invalid(step, f"one step {first} is larger than capacity value: {capacity}")
-    if is_fractional or _validate_amounts(amounts, _integer_value_error, field):
+    if is_fractional or _validate_amounts(amounts, _int64_range_error_message, field):
         start, stride = _to_comparable_nano_units(least, field), _to_comparable_nano_units(step, field)
         for amount in (default, most):
             if amount is not None and (_to_comparable_nano_units(amount, field) - start) % stride:
@@ -113,7 +117,7 @@ def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int]
     return not found
 
 
-def _milli_value_error(nano: int) -> str:
+def _milli_precision_error_message(nano: int) -> str:
     return (
         "value cannot be represented as a milli value"
         if nano % _MILLI or abs(nano) > _MAX_INT64 * _MILLI
@@ -121,7 +125,7 @@ def _milli_value_error(nano: int) -> str:
     )
 
 
-def _integer_value_error(nano: int) -> str:
+def _int64_range_error_message(nano: int) -> str:
     if nano < 0:
         return NEGATIVE
     return f"must not be larger than {_MAX_INT64}" if nano > _MAX_INT64 * NANO else ""

@@ -77,7 +77,7 @@ _PLAIN_IPV4: Final = re.compile(rf"(?:{_IPV4_OCTET_PATTERN}\.){{3}}{_IPV4_OCTET_
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
-def is_plain_ipv4(text: str) -> bool:
+def is_canonical_ipv4(text: str) -> bool:
     """Returns whether the string is a canonical IPv4 address. This is faster than parsing it."""
     return _PLAIN_IPV4.fullmatch(text) is not None
 
@@ -104,7 +104,7 @@ def parse_cidr(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | Non
 
 def normalize_ips(texts: Iterable[str]) -> tuple[str, ...]:
     """Returns the addresses in canonical form, skipping invalid ones."""
-    return tuple([str(ip) for text in texts if (ip := text if is_plain_ipv4(text) else parse_ip(text))])
+    return tuple([str(ip) for text in texts if (ip := text if is_canonical_ipv4(text) else parse_ip(text))])
 
 
 def is_ipv6(text: str) -> bool:
@@ -113,7 +113,7 @@ def is_ipv6(text: str) -> bool:
 
 
 def ip_validation_errors(text: str) -> tuple[str, ...]:
-    if is_plain_ipv4(text):
+    if is_canonical_ipv4(text):
         return ()
     address = parse_ip(text)
     if address is None:
@@ -151,7 +151,7 @@ def make_legacy_ip_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)
 
 
-def legacy_cidr_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
+def make_legacy_cidr_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
     if "StrictIPCIDRValidation" in field.features:
         return cidr_errors
     return lambda text: (_NOT_A_CIDR,) if _NOT_A_CIDR in cidr_errors(text) else ()

@@ -40,7 +40,7 @@ def validate_conditions(conditions: Sequence[Condition], field: Field) -> None:
 
 def _validate_condition(condition: Condition, field: Field) -> None:
     field.child("type").check(condition.type, names.check_label_key)
-    field.check_enum_members(condition, status=_STATUSES)
+    field.check_enum_attributes(condition, status=_STATUSES)
     if condition.observed_generation < 0:
         at = field.child("observedGeneration")
         at.report_invalid(condition.observed_generation, "must be greater than or equal to zero")

@@ -79,7 +79,7 @@ def _validate_resource_status(
             field.child("name").report_invalid(status.name, detail)
     seen: set[str] = set()
     for at, resource in field.child("resources").iter_items(status.resources):
-        at.check_enum_members(resource, health=_RESOURCE_HEALTH_VALUES)
+        at.check_enum_attributes(resource, health=_RESOURCE_HEALTH_VALUES)
         if resource.message == "":
             at.child("message").required("must be non-empty if specified")
         elif resource.message is not None and len(resource.message.encode()) > _MESSAGE_MAX:
@@ -101,7 +101,7 @@ def validate_claim_statuses(
             status_field.child("resourceClaimName").check(name, names.name_is_dns_subdomain)
 
 
-def validate_extended_claim(
+def validate_extended_resource_claim(
     status: v1.PodExtendedResourceClaimStatus, spec: v1.PodSpec, field: Field
 ) -> None:
     mappings = field.child("requestMappings")

@@ -98,7 +98,7 @@ def validate_init_containers(
         if container.restart_policy == "Always":
             _validate_hooks_and_probes(container, pod, at)
             continue
-        for value_field, _ in at.non_null_members(container, *_HOOKS_AND_PROBES):
+        for value_field, _ in at.non_null_attributes_with_paths(container, *_HOOKS_AND_PROBES):
             value_field.forbidden(_FORBIDDEN_IN_INIT_MESSAGE)
         for policy_field, policy in at.child("resizePolicy").iter_items(container.resize_policy):
             if policy.restart_policy == "RestartContainer" and "1.36" in field.features:
@@ -127,7 +127,9 @@ def validate_ephemeral_containers(
         target = container.target_container_name
         if target and target not in others:
             at.child("targetContainerName").not_found(target)
-        for given_field, given in at.iter_members(container, *_FIELDS_FORBIDDEN_IN_EPHEMERAL):
+        for given_field, given in at.iter_attribute_paths_and_values(
+            container, *_FIELDS_FORBIDDEN_IN_EPHEMERAL
+        ):
             if given not in _EMPTY_VALUES:
                 given_field.forbidden(_FORBIDDEN_IN_EPHEMERAL_MESSAGE)
         for mount_at, mount in at.child("volumeMounts").iter_items(container.volume_mounts):

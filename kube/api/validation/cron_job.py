@@ -28,7 +28,7 @@ _CONCURRENCY: Final = ("Allow", "Forbid", "Replace")
 def validate_cron_job(cron_job: CronJob, field: Field) -> None:
     validate_object_meta(cron_job.metadata, True, names.name_is_dns_subdomain, field)
     _validate_spec(cron_job.spec, None, field.child("spec"))
-    if names.exceeds_bytes(cron_job.metadata.name, NAME_MAX):
+    if names.exceeds_utf8_byte_limit(cron_job.metadata.name, NAME_MAX):
         at, detail = field.child("metadata", "name"), f"must be no more than {NAME_MAX} characters"
         at.report_invalid(cron_job.metadata.name, detail)
 
@@ -48,13 +48,13 @@ def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> 
         _validate_schedule(spec, old is not None and "TZ" in old.schedule, at)
     else:
         at.required()
-    field.check_non_negative_members(spec, "starting_deadline_seconds")
+    field.check_non_negative_attributes(spec, "starting_deadline_seconds")
     if spec.time_zone is not None and (old is None or old.time_zone != spec.time_zone):
         _validate_time_zone(spec.time_zone, field.child("timeZone"))
     field.child("concurrencyPolicy").require_one_of(spec.concurrency_policy, _CONCURRENCY)
     accepted = None if old is None else old.job_template.spec.template
     _validate_job_template(spec.job_template, accepted, field.child("jobTemplate", "spec"))
-    field.check_non_negative_members(spec, "successful_jobs_history_limit", "failed_jobs_history_limit")
+    field.check_non_negative_attributes(spec, "successful_jobs_history_limit", "failed_jobs_history_limit")
 
 
 def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> None:

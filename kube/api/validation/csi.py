@@ -49,7 +49,7 @@ def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
     ):
         if flag is None:
             field.child(name).required()
-    field.check_enum_members(spec, fs_group_policy=_FS_GROUP_POLICIES)
+    field.check_enum_attributes(spec, fs_group_policy=_FS_GROUP_POLICIES)
     _validate_token_requests(spec.token_requests, field.child("tokenRequests"))
     for mode in spec.volume_lifecycle_modes:
         field.child("volumeLifecycleModes").check_enum(mode, _LIFECYCLE_MODES)
@@ -99,7 +99,7 @@ def _validate_node_driver(driver: storage_v1.CSINodeDriver, seen: set[str], fiel
     at = field.child("nodeID")
     if not driver.node_id:
         at.required()
-    if names.exceeds_bytes(driver.node_id, NODE_ID_MAX):
+    if names.exceeds_utf8_byte_limit(driver.node_id, NODE_ID_MAX):
         at.report_invalid(driver.node_id, f"must be {NODE_ID_MAX} characters or less")
     if driver.allocatable is not None and driver.allocatable.count is not None:
         field.child("allocatable", "count").check_non_negative(driver.allocatable.count)

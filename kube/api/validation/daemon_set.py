@@ -44,9 +44,9 @@ def _validate_spec(spec: apps_v1.DaemonSetSpec, accepted: PodTemplateSpec | None
         field.child("selector").report_invalid(selector, "empty selector is invalid for daemonset")
     workload.validate_template(spec.template, accepted, field.child("template"))
     workload.validate_long_running_template(spec.template, "DaemonSet", field.child("template"))
-    field.check_non_negative_members(spec, "min_ready_seconds")
+    field.check_non_negative_attributes(spec, "min_ready_seconds")
     _validate_strategy(spec.update_strategy, field.child("updateStrategy"))
-    field.check_non_negative_members(spec, "revision_history_limit")
+    field.check_non_negative_attributes(spec, "revision_history_limit")
 
 
 def _validate_strategy(strategy: apps_v1.DaemonSetUpdateStrategy, field: Field) -> None:
@@ -84,5 +84,5 @@ def _validate_rolling_update(rolling: apps_v1.RollingUpdateDaemonSet, field: Fie
 def validate_daemon_set_status_update(new: apps_v1.DaemonSet, old: apps_v1.DaemonSet, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     field = field.child("status")
-    field.check_non_negative_members(new.status, *_COUNTERS)
+    field.check_non_negative_attributes(new.status, *_COUNTERS)
     workload.validate_collision_count(new.status.collision_count, old.status.collision_count, field)

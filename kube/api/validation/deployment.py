@@ -31,10 +31,10 @@ def validate_deployment_update(new: apps_v1.Deployment, old: apps_v1.Deployment,
 
 
 def _validate_spec(spec: apps_v1.DeploymentSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    field.check_non_negative_members(spec, "replicas")
+    field.check_non_negative_attributes(spec, "replicas")
     _validate_selector_and_template(spec.selector, spec.template, accepted, field)
     _validate_strategy(spec.strategy, field.child("strategy"))
-    field.check_non_negative_members(spec, "min_ready_seconds", "revision_history_limit")
+    field.check_non_negative_attributes(spec, "min_ready_seconds", "revision_history_limit")
     deadline = spec.progress_deadline_seconds
     if deadline is not None:
         at = field.child("progressDeadlineSeconds")
@@ -89,8 +89,8 @@ def validate_deployment_status_update(new: apps_v1.Deployment, old: apps_v1.Depl
     validate_object_meta_update(new.metadata, old.metadata, field)
     status, field = new.status, field.child("status")
     shares = ("updated_replicas", "ready_replicas", "available_replicas")
-    field.check_non_negative_members(status, "observed_generation", "replicas", *shares)
-    field.check_non_negative_members(
+    field.check_non_negative_attributes(status, "observed_generation", "replicas", *shares)
+    field.check_non_negative_attributes(
         status, "unavailable_replicas", "terminating_replicas", "collision_count"
     )
     workload.validate_replica_counts(status, field, *shares)
@@ -111,7 +111,7 @@ def validate_replica_set_update(new: apps_v1.ReplicaSet, old: apps_v1.ReplicaSet
 def _validate_replica_set_spec(
     spec: apps_v1.ReplicaSetSpec, accepted: PodTemplateSpec | None, field: Field
 ) -> None:
-    field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
+    field.check_non_negative_attributes(spec, "replicas", "min_ready_seconds")
     _validate_selector_and_template(spec.selector, spec.template, accepted, field)
 
 
@@ -121,7 +121,7 @@ def validate_replica_set_status_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     status, field = new.status, field.child("status")
     shares = ("fully_labeled_replicas", "ready_replicas", "available_replicas")
-    field.check_non_negative_members(
+    field.check_non_negative_attributes(
         status, "replicas", *shares, "terminating_replicas", "observed_generation"
     )
     workload.validate_replica_counts(status, field, *shares)

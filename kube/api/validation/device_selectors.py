@@ -26,7 +26,7 @@ _MAX_ENTRIES: Final = 32
 _SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
-class _AnyNameFieldMap(dict[str, Member]):
+class _WildcardCelFieldMapping(dict[str, Member]):
     """A mapping of CEL fields that returns the same type for any name, so that cost estimation can look up
     any map key.
     """
@@ -39,14 +39,16 @@ class _AnyNameFieldMap(dict[str, Member]):
         return Member(self._value, name)
 
 
-def _string_type(length: int) -> Type:
+def _bounded_cel_string_type(length: int) -> Type:
     return Type(Kind.STRING, "string", max_elements=length)
 
 
-def _domain_map_type(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
+def _cel_map_type_keyed_by_domain(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
     """Returns the CEL type of a nested map: domain -> name -> value."""
-    names = Type(Kind.MAP, "map", (_string_type(32), value), fields=fields, max_elements=_MAX_ENTRIES)
-    return Type(Kind.MAP, "map", (_string_type(63), names), max_elements=_MAX_ENTRIES)
+    names = Type(
+        Kind.MAP, "map", (_bounded_cel_string_type(32), value), fields=fields, max_elements=_MAX_ENTRIES
+    )
+    return Type(Kind.MAP, "map", (_bounded_cel_string_type(63), names), max_elements=_MAX_ENTRIES)
 
 
 _ATTRIBUTE: Final = Type(Kind.DYN, "dyn", max_elements=64)
@@ -54,12 +56,14 @@ _DEVICE: Final = Type(
     Kind.OBJECT,
     "kubernetes.DRADevice",
     fields={
-        "driver": Member(_string_type(63), "driver"),
+        "driver": Member(_bounded_cel_string_type(63), "driver"),
         "allowMultipleAllocations": Member(
             Type(Kind.BOOL, "bool", max_elements=1), "allowMultipleAllocations"
         ),
-        "attributes": Member(_domain_map_type(_ATTRIBUTE, _AnyNameFieldMap(_ATTRIBUTE)), "attributes"),
-        "capacity": Member(_domain_map_type(QUANTITY), "capacity"),
+        "attributes": Member(
+            _cel_map_type_keyed_by_domain(_ATTRIBUTE, _WildcardCelFieldMapping(_ATTRIBUTE)), "attributes"
+        ),
+        "capacity": Member(_cel_map_type_keyed_by_domain(QUANTITY), "capacity"),
     },
 )
 
@@ -77,7 +81,7 @@ def validate_selector(selector: DeviceSelector, field: Field) -> None:
     _validate_expression(selector.cel.expression, (BOOL, DYN), expected, field.child("cel", "expression"))
 
 
-def validate_derived_expression(source: str, field: Field) -> int:
+def validate_derived_attribute_cel(source: str, field: Field) -> int:
     """Validates the expression of a derived attribute, and returns its estimated cost."""
     allowed, expected = _SCALARS, "a primitive scalar (string, integer, boolean, semver)"
     if "DRAListTypeAttributes" in field.features:

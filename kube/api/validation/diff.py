@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.validation_base.internal_form import to_internal_form
+from kube.api.validation_base.internal_form import to_go_internal_field_names
 from kube.apimachinery.gofmt import escape_json_like_go
 
 _CONTEXT_LINES: Final = 3
@@ -44,6 +44,6 @@ def _shift_hunk_header(header: str, by: int) -> str:
 
 def _to_json_lines(value: Any) -> list[str]:
     text = escape_json_like_go(
-        msgspec.json.format(msgspec.json.encode(to_internal_form(value)), indent=1).decode()
+        msgspec.json.format(msgspec.json.encode(to_go_internal_field_names(value)), indent=1).decode()
     )
     return [f"{line}\n" for line in text.split("\n")]

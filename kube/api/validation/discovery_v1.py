@@ -56,13 +56,13 @@ def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Fiel
     for address_field, address in at.iter_items(endpoint.addresses):
         if not _is_valid_address(address, family):
             _validate_address(address, family, address_field, at)
-    field.check_non_default_attributes(endpoint, node_name=names.name_is_dns_subdomain)
+    field.check_attributes_if_set(endpoint, node_name=names.name_is_dns_subdomain)
     topology, at = endpoint.deprecated_topology, field.child("deprecatedTopology")
     at.check_max_items(topology, _MAX_TOPOLOGY_LABELS)
     metadata.validate_labels(topology, at)
     if ZONE_LABEL in topology:
         at.key(ZONE_LABEL).internal_error(ValueError("reserved key was not removed in conversion"))
-    field.check_non_default_attributes(endpoint, hostname=names.check_dns1123_label)
+    field.check_attributes_if_set(endpoint, hostname=names.check_dns1123_label)
     if endpoint.hints is not None:
         _validate_hints(endpoint.hints, field.child("hints"))
 
@@ -104,14 +104,14 @@ def validate_fully_qualified_domain_name(name: str, field: Field) -> None:
         field.required()
         return
     name = name.removesuffix(".")
-    if not field.check_and_join_errors(name, names.check_dns1123_subdomain):
+    if not field.check_with_single_joined_error(name, names.check_dns1123_subdomain):
         return
     labels = name.split(".")
     if len(labels) < 2:
         field.report_invalid(name, "should be a domain with at least two segments separated by dots")
         return
     for label in labels:
-        if not field.check_and_join_errors(label, names.check_dns1123_label):
+        if not field.check_with_single_joined_error(label, names.check_dns1123_label):
             return
 
 
@@ -141,8 +141,8 @@ def _validate_ports(ports: Sequence[discovery_v1.EndpointPort], field: Field) ->
         if name:
             at.child("name").check(name, names.check_dns1123_label)
         at.child("name").check_unique(name, seen)
-        at.check_enum_members(port, protocol=_PROTOCOLS)
-        at.check_non_default_attributes(port, app_protocol=names.check_label_key)
+        at.check_enum_attributes(port, protocol=_PROTOCOLS)
+        at.check_attributes_if_set(port, app_protocol=names.check_label_key)
 
 
 RULES: Final[Mapping[type, KindValidators]] = {

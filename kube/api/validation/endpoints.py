@@ -26,7 +26,7 @@ def validate_endpoints(endpoints: Endpoints, field: Field) -> None:
 
 def _validate_address(address: EndpointAddress, field: Field) -> None:
     field.child("ip").check(address.ip, checks.make_legacy_ip_validator(field))
-    field.check_non_default_attributes(
+    field.check_attributes_if_set(
         address, hostname=names.check_dns1123_label, node_name=names.name_is_dns_subdomain
     )
     checks.validate_non_special_ip(address.ip, field.child("ip"))
@@ -39,4 +39,4 @@ def _validate_port(port: EndpointPort, require_name: bool, field: Field) -> None
         field.child("name").check(port.name, names.check_dns1123_label)
     field.child("port").check(port.port, names.check_port_number)
     field.child("protocol").require_one_of(port.protocol, PROTOCOLS)
-    field.check_non_default_attributes(port, app_protocol=names.check_label_key)
+    field.check_attributes_if_set(port, app_protocol=names.check_label_key)

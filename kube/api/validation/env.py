@@ -54,14 +54,14 @@ _CPU_DIVISORS: Final = ("1m", "1")
 _BYTE_DIVISORS: Final = ("1", *(f"1{unit}" for unit in "kMGTPE"), *(f"1{unit}i" for unit in "KMGTPE"))
 
 
-def _select_name_check(field: Field) -> Callable[[str], Sequence[str]]:
+def _select_env_var_name_validator(field: Field) -> Callable[[str], Sequence[str]]:
     is_relaxed = "RelaxedEnvironmentVariableValidation" in field.features
     return names.check_env_var_name if is_relaxed else names.check_strict_env_var_name
 
 
 def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume], field: Field) -> None:
     """Validates a container's environment variables. ``volumes`` holds the pod's volumes, by name."""
-    check_name = _select_name_check(field)
+    check_name = _select_env_var_name_validator(field)
     for variable_field, variable in field.iter_items(variables):
         if not variable.name:
             variable_field.child("name").required()
@@ -71,11 +71,11 @@ def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume
             at = variable_field.child("valueFrom")
             _validate_source(variable.value_from, variable.value, at)
             if variable.value_from.file_key_ref is not None:
-                _validate_file_volume(variable.value_from.file_key_ref.volume_name, volumes, at)
+                _require_env_file_in_empty_dir(variable.value_from.file_key_ref.volume_name, volumes, at)
 
 
 def _validate_source(source: v1.EnvVarSource, value: str, field: Field) -> None:
-    given = field.non_null_members(source, *source.__struct_fields__)
+    given = field.non_null_attributes_with_paths(source, *source.__struct_fields__)
     for at, reference in given:
         match reference:
             case v1.ObjectFieldSelector():
@@ -152,13 +152,13 @@ def _validate_divisor(resource: str, divisor: Quantity, field: Field) -> None:
                 resource, "only divisor's values 1m and 1 are supported with the cpu resource"
             )
         return
-    of = _display_name_of_byte_resource(resource)
+    of = _memory_or_storage_display_name(resource)
     if of and divisor not in _BYTE_DIVISORS:
         detail = f"only divisor's values {', '.join(_BYTE_DIVISORS)} are supported with the {of} resource"
         field.report_invalid(resource, detail)
 
 
-def _display_name_of_byte_resource(resource: str) -> str:
+def _memory_or_storage_display_name(resource: str) -> str:
     if resource in ("limits.memory", "requests.memory"):
         return "memory"
     if resource in ("limits.ephemeral-storage", "requests.ephemeral-storage"):
@@ -180,7 +180,7 @@ def _validate_file_key_ref(selector: v1.FileKeySelector, field: Field) -> None:
         checks.validate_local_non_reserved_path(selector.path, field.child("path"))
 
 
-def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Field) -> None:
+def _require_env_file_in_empty_dir(name: str, volumes: Mapping[str, v1.Volume], field: Field) -> None:
     """Requires that an env file is in an emptyDir volume."""
     at = field.child("fileKeyRef", "volumeName")
     if name not in volumes:
@@ -191,9 +191,9 @@ def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Fi
 
 def validate_env_from(sources: Sequence[v1.EnvFromSource], field: Field) -> None:
     for at, source in field.iter_items(sources):
-        if source.prefix and (complaints := _select_name_check(field)(source.prefix)):
+        if source.prefix and (complaints := _select_env_var_name_validator(field)(source.prefix)):
             at.child("prefix").report_invalid(source.prefix, *complaints)
-        given = at.non_null_members(source, "config_map_ref", "secret_ref")
+        given = at.non_null_attributes_with_paths(source, "config_map_ref", "secret_ref")
         for place, reference in given:
             place.child("name").check_required(
                 reference.name, partial(names.name_is_dns_subdomain, prefix=True)

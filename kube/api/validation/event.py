@@ -47,12 +47,12 @@ def _validate_reporting_fields(event: Event, reporter: str, field: Field) -> Non
     if not controller:
         field.child(reporter).required()
     field.child(reporter).check(controller, names.check_label_key)
-    for at, text in field.iter_members(event, "reporting_instance", "action", "reason"):
+    for at, text in field.iter_attribute_paths_and_values(event, "reporting_instance", "action", "reason"):
         if not text:
             at.required()
-        if names.exceeds_bytes(text, _MAX_FIELD_LENGTH):
+        if names.exceeds_utf8_byte_limit(text, _MAX_FIELD_LENGTH):
             at.report_invalid("", f"can have at most {_MAX_FIELD_LENGTH} characters")
-    if names.exceeds_bytes(event.message, _MAX_NOTE_LENGTH):
+    if names.exceeds_utf8_byte_limit(event.message, _MAX_NOTE_LENGTH):
         field.child("message").report_invalid("", f"can have at most {_MAX_NOTE_LENGTH} characters")
 
 

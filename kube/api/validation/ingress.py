@@ -60,7 +60,7 @@ def _validate_spec(
     lenient = old is not None and any(_secret_name_errors(tls) for tls in old.tls)
     for at, tls in field.child("tls").iter_items(spec.tls):
         _validate_tls(tls, lenient, at)
-    field.check_non_default_attributes(spec, ingress_class_name=names.name_is_dns_subdomain)
+    field.check_attributes_if_set(spec, ingress_class_name=names.name_is_dns_subdomain)
 
 
 def _secret_name_errors(tls: networking_v1.IngressTLS) -> Sequence[str]:
@@ -154,7 +154,7 @@ def validate_ingress_status_update(
     for at, ingress in field.child("status", "loadBalancer", "ingress").iter_items(
         new.status.load_balancer.ingress
     ):
-        at.check_non_default_attributes(ingress, ip=checks.make_legacy_ip_validator(field))
+        at.check_attributes_if_set(ingress, ip=checks.make_legacy_ip_validator(field))
         if ingress.hostname:
             validate_hostname(ingress.hostname, at.child("hostname"))
 

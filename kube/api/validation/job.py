@@ -86,7 +86,7 @@ def _validate_spec(spec: JobSpec, old: Job | None, field: Field) -> None:
 
 def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
     """Validates the spec of a Job or of a CronJob's job template, except for the selector."""
-    field.check_non_negative_members(
+    field.check_non_negative_attributes(
         spec,
         "parallelism",
         "completions",
@@ -129,7 +129,9 @@ def _validate_completion_mode(spec: JobSpec, field: Field) -> None:
     if mode == job_policies.INDEXED:
         _validate_indexed_job(spec, field)
     elif mode is None or mode == "NonIndexed":
-        for at, limit in field.non_null_members(spec, "backoff_limit_per_index", "max_failed_indexes"):
+        for at, limit in field.non_null_attributes_with_paths(
+            spec, "backoff_limit_per_index", "max_failed_indexes"
+        ):
             at.report_invalid(limit, _REQUIRES_INDEXED_MESSAGE)
 
 

@@ -13,17 +13,17 @@ from kube.apimachinery.gofmt import quote
 _NUMBER: Final = re.compile(r"[+-]?[0-9]+")
 
 
-class IndexesError(ValueError):
+class MalformedIndexListError(ValueError):
     """Raised for a malformed index list."""
 
 
 def count_indexes(text: str, completions: int) -> int:
-    """Returns the number of indexes in the list. Raises IndexesError if the list is malformed."""
+    """Returns the number of indexes in the list. Raises MalformedIndexListError if the list is malformed."""
     total, last = 0, None
     for interval in text.split(",") if text else ():
         first, end = _parse_interval(interval, completions)
         if last is not None and last >= first:
-            raise IndexesError(f"non-increasing order, previous: {last}, current: {first}")
+            raise MalformedIndexListError(f"non-increasing order, previous: {last}, current: {first}")
         total += end - first + 1
         last = end
     return total
@@ -32,22 +32,22 @@ def count_indexes(text: str, completions: int) -> int:
 def _parse_interval(text: str, completions: int) -> tuple[int, int]:
     limits = text.split("-")
     if len(limits) > 2:
-        raise IndexesError(
+        raise MalformedIndexListError(
             f"the fragment {quote(text)} violates the requirement that an index interval can have at most two parts "
             "separated by '-'"
         )
     first, end = _parse_index(limits[0], completions), _parse_index(limits[-1], completions)
     if len(limits) > 1 and first >= end:
-        raise IndexesError(f"non-increasing order, previous: {first}, current: {end}")
+        raise MalformedIndexListError(f"non-increasing order, previous: {first}, current: {end}")
     return first, end
 
 
 def _parse_index(text: str, completions: int) -> int:
     if not _NUMBER.fullmatch(text):
-        raise IndexesError(f"cannot convert string to integer for index: {quote(text)}")
+        raise MalformedIndexListError(f"cannot convert string to integer for index: {quote(text)}")
     index = int(text)
     if index >= completions:
-        raise IndexesError(f"too large index: {quote(text)}")
+        raise MalformedIndexListError(f"too large index: {quote(text)}")
     return index
 
 
@@ -66,6 +66,6 @@ def _parse_valid_intervals(text: str, completions: int) -> list[tuple[int, int]]
     for interval in text.split(",") if text else ():
         try:
             found.append(_parse_interval(interval, completions))
-        except IndexesError:
+        except MalformedIndexListError:
             continue
     return found

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kube.api.types import batch_v1
-from kube.api.validation.job_indexes import IndexesError, count_indexes
+from kube.api.validation.job_indexes import MalformedIndexListError, count_indexes
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 from kube.apimachinery.field import OMITTED
@@ -112,7 +112,7 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
         at.check_max_bytes(indexes, MAX_SUCCEEDED_INDEXES)
         try:
             total = count_indexes(indexes, completions)
-        except IndexesError as error:
+        except MalformedIndexListError as error:
             at.report_invalid(indexes, f"error parsing succeededIndexes: {error}")
     if count is None:
         return

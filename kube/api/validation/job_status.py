@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from kube.api.types.batch_v1 import Job, JobStatus, UncountedTerminatedPods
-from kube.api.validation.job_indexes import IndexesError, count_indexes, find_overlapping_index
+from kube.api.validation.job_indexes import MalformedIndexListError, count_indexes, find_overlapping_index
 from kube.api.validation_base.field import IMMUTABLE, Field
 from kube.api.validation_base.metadata import validate_object_meta_update
 from kube.apimachinery.field import OMITTED
@@ -56,7 +56,7 @@ def validate_job_status_update(new: Job, old: Job, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     status = new.status
     changed = {name for name, read in _TRACKED_FIELDS.items() if read(status) != read(old.status)}
-    field.child("status").check_non_negative_members(
+    field.child("status").check_non_negative_attributes(
         status, "active", "succeeded", "failed", "ready", "terminating"
     )
     if status.uncounted_terminated_pods is not None:
@@ -71,12 +71,12 @@ def validate_job_status_update(new: Job, old: Job, field: Field) -> None:
     if changed & {"ready", "active"} and status.ready is not None and status.ready > status.active:
         field.child("status", "ready").report_invalid(status.ready, "cannot set more ready pods than active")
     _validate_success_criteria(new, field.child("status", "conditions"))
-    _validate_transition(new, old, field.child("status"))
+    _validate_job_status_transition(new, old, field.child("status"))
 
 
 def _validate_uncounted_pods(pods: UncountedTerminatedPods, field: Field) -> None:
     seen: set[str] = set()
-    for uids_field, uids in field.iter_members(pods, "succeeded", "failed"):
+    for uids_field, uids in field.iter_attribute_paths_and_values(pods, "succeeded", "failed"):
         for at, uid in uids_field.iter_items(uids):
             if not uid:
                 at.report_invalid(uid, "must not be empty")
@@ -154,7 +154,7 @@ def _validate_indexes(job: Job, changed: set[str], field: Field) -> None:
 def _validate_index_format(text: str, name: str, completions: int, field: Field) -> None:
     try:
         count_indexes(text, completions)
-    except IndexesError as error:
+    except MalformedIndexListError as error:
         field.report_invalid(text, f"error parsing {name}: {error}")
 
 
@@ -170,7 +170,7 @@ def _validate_success_criteria(job: Job, field: Field) -> None:
         )
 
 
-def _validate_transition(new: Job, old: Job, field: Field) -> None:
+def _validate_job_status_transition(new: Job, old: Job, field: Field) -> None:
     after, before = new.status, old.status
     for kind in (_FAILED, _COMPLETE, _FAILURE_TARGET):
         if is_condition_true(before, kind) and not is_condition_true(after, kind):

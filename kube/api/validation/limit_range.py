@@ -64,7 +64,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
     ratios = item.max_limit_request_ratio
     _validate_resource_names(item, ratios, field.child("maxLimitRequestRatio"))
     for name in dict.fromkeys((*item.max, *item.min, *default, *default_request, *ratios)):
-        _validate_limit_order(item, name, field, default.get(name), default_request.get(name))
+        _validate_min_default_max_order(item, name, field, default.get(name), default_request.get(name))
         if (ratio := ratios.get(name)) is not None:
             _validate_limit_request_ratio(item, name, ratio, field.child("maxLimitRequestRatio").key(name))
         limit, request = default.get(name), default_request.get(name)
@@ -75,7 +75,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
             field.child("defaultRequest").key(name).report_invalid(request, detail)
 
 
-def _validate_limit_order(
+def _validate_min_default_max_order(
     item: LimitRangeItem, name: str, field: Field, default: Quantity | None, default_request: Quantity | None
 ) -> None:
     """Checks that min <= default request <= default <= max."""

@@ -36,7 +36,7 @@ def validate_policy_update(
 def _validate_spec(
     spec: admission.MutatingAdmissionPolicySpec, old: admission_policy.Spec | None, field: Field
 ) -> None:
-    expressions = admission_policy.validate_shared_spec(spec, old, field)
+    expressions = admission_policy.validate_common_policy_fields(spec, old, field)
     if not spec.mutations:
         field.child("mutations").required("mutations must contain at least one item")
     for at, mutation in field.child("mutations").iter_items(spec.mutations):
@@ -69,6 +69,6 @@ def validate_binding(binding: admission.MutatingAdmissionPolicyBinding, field: F
     validate_object_meta(binding.metadata, False, names.name_is_dns_subdomain, field, any_finalizer=True)
     admission_policy.validate_binding_spec(binding.spec, field.child("spec"))
     if binding.spec.match_resources is not None:
-        admission_policy.validate_mutable_operations(
+        admission_policy.validate_mutating_policy_operations(
             binding.spec.match_resources, field.child("spec", "matchResources")
         )

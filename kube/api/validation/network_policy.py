@@ -57,7 +57,7 @@ def _validate_rule(
 
 
 def _validate_port(port: networking_v1.NetworkPolicyPort, field: Field) -> None:
-    field.check_enum_members(port, protocol=_PROTOCOLS)
+    field.check_enum_attributes(port, protocol=_PROTOCOLS)
     number, end, at = port.port, port.end_port, field.child("endPort")
     if number is None:
         if end is not None:
@@ -92,12 +92,12 @@ def _validate_ip_block(block: networking_v1.IPBlock, field: Field) -> None:
     if not block.cidr:
         at.required()
         return
-    at.check(block.cidr, checks.legacy_cidr_validator(field))
+    at.check(block.cidr, checks.make_legacy_cidr_validator(field))
     network = _parse_network(block.cidr)
     for at, text in field.child("except").iter_items(block.except_):
         if network is None:
             return
-        at.check(text, checks.legacy_cidr_validator(field))
+        at.check(text, checks.make_legacy_cidr_validator(field))
         excepted = _parse_network(text)
         if excepted is not None and not _strictly_contains(network, excepted):
             at.report_invalid(text, "must be a strict subset of `cidr`")

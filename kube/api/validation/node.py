@@ -42,7 +42,7 @@ def validate_node(node: Node, field: Field) -> None:
     _validate_features(node.status.declared_features, field.child("status", "declaredFeatures"))
     cidrs, at = node.spec.pod_cidrs, field.child("spec", "podCIDRs")
     before = len(field.errors)
-    at.validate_each_item(cidrs, checks.legacy_cidr_validator(field))
+    at.validate_each_item(cidrs, checks.make_legacy_cidr_validator(field))
     if len(cidrs) > 1 and len(field.errors) == before:
         if len(cidrs) > 2 or not checks.is_dual_stack(cidrs):
             at.report_invalid(cidrs, "may specify no more than one CIDR for each IP family")
@@ -52,7 +52,7 @@ def validate_node(node: Node, field: Field) -> None:
 
 
 def _validate_resources(node: Node, field: Field) -> None:
-    for at, quantities in field.iter_members(node.status, "capacity", "allocatable"):
+    for at, quantities in field.iter_attribute_paths_and_values(node.status, "capacity", "allocatable"):
         for resource, quantity in quantities.items():
             validate_resource_quantity(resource, quantity, at.child(resource))
 
@@ -97,7 +97,9 @@ def validate_node_update(new: Node, old: Node, field: Field) -> None:
         _validate_config_source(spec.config_source, False, field.child("spec", "configSource"))
     if new.status.config is not None:
         config = field.child("status", "config")
-        for at, source in config.non_null_members(new.status.config, "assigned", "active", "last_known_good"):
+        for at, source in config.non_null_attributes_with_paths(
+            new.status.config, "assigned", "active", "last_known_good"
+        ):
             _validate_config_source(source, True, at)
     validate_taints(spec.taints, field.child("metadata", "taints"))
     if spec.external_id != before.external_id:

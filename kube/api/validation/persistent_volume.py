@@ -15,7 +15,7 @@ from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, volume_sources
 from kube.api.validation.diff import format_object_diff
 from kube.api.validation.persistent_volume_claim import VOLUME_MODES, validate_access_modes
-from kube.api.validation.resources import validate_basic_quantity, validate_positive_quantity
+from kube.api.validation.resources import validate_positive_quantity, validate_quantity_not_negative
 from kube.api.validation.selectors import validate_node_selector
 from kube.api.validation.volumes import MULTIPLE_VOLUME_TYPES_MESSAGE
 from kube.api.validation_base.equality import semantic_equal
@@ -35,7 +35,7 @@ validated.
 """
 _VALIDATORS: Final[Mapping[str, checks.Validator]] = {
     **volume_sources.SHARED_VALIDATORS,
-    "local": volume_sources.validate_local,
+    "local": volume_sources.validate_local_volume_source,
     "csi": volume_sources.validate_persistent_csi,
 }
 
@@ -68,8 +68,8 @@ def _validate_spec(spec: v1.PersistentVolumeSpec, name: str, field: Field) -> No
         and policy == "Recycle"
     ):
         at.forbidden("may not be 'recycle' for a hostPath mount of '/'")
-    field.check_non_default_attributes(spec, storage_class_name=names.name_is_dns_subdomain)
-    field.check_enum_members(spec, volume_mode=VOLUME_MODES)
+    field.check_attributes_if_set(spec, storage_class_name=names.name_is_dns_subdomain)
+    field.check_enum_attributes(spec, volume_mode=VOLUME_MODES)
     if spec.volume_attributes_class_name is not None:
         _validate_attributes_class(spec, spec.volume_attributes_class_name, field)
 
@@ -80,7 +80,7 @@ def _validate_capacity(spec: v1.PersistentVolumeSpec, field: Field) -> None:
     if set(spec.capacity) != {STORAGE}:
         field.add_not_supported_error(spec.capacity, (STORAGE,))
     for name, quantity in spec.capacity.items():
-        validate_basic_quantity(quantity, field.key(name))
+        validate_quantity_not_negative(quantity, field.key(name))
         validate_positive_quantity(quantity, field.key(name))
 
 
@@ -93,7 +93,9 @@ def _validate_node_affinity(affinity: v1.VolumeNodeAffinity, field: Field) -> No
 
 def _validate_source(spec: v1.PersistentVolumeSpec, volume_name: str, field: Field) -> None:
     given = 0
-    for attribute, (at, source) in zip(_SOURCES, field.iter_members(spec, *_SOURCES), strict=True):
+    for attribute, (at, source) in zip(
+        _SOURCES, field.iter_attribute_paths_and_values(spec, *_SOURCES), strict=True
+    ):
         if source is None:
             continue
         given += 1

@@ -57,11 +57,11 @@ def validate_claim_spec(spec: v1.PersistentVolumeClaimSpec, field: Field) -> Non
     elif resources.validate_positive_quantity(storage, at):
         resources.validate_resource_quantity(STORAGE, storage, at)
     if spec.storage_class_name:
-        field.check_non_default_attributes(spec, storage_class_name=names.name_is_dns_subdomain)
-    field.check_enum_members(spec, volume_mode=VOLUME_MODES)
+        field.check_attributes_if_set(spec, storage_class_name=names.name_is_dns_subdomain)
+    field.check_enum_attributes(spec, volume_mode=VOLUME_MODES)
     _validate_data_sources(spec, field)
     if spec.volume_attributes_class_name:
-        field.check_non_default_attributes(spec, volume_attributes_class_name=names.name_is_dns_subdomain)
+        field.check_attributes_if_set(spec, volume_attributes_class_name=names.name_is_dns_subdomain)
 
 
 def _validate_data_sources(spec: v1.PersistentVolumeClaimSpec, field: Field) -> None:
@@ -72,9 +72,7 @@ def _validate_data_sources(spec: v1.PersistentVolumeClaimSpec, field: Field) -> 
         return
     _validate_data_source(reference, field.child("dataSourceRef"))
     if reference.namespace:
-        field.child("dataSourceRef").check_non_default_attributes(
-            reference, namespace=names.name_is_dns_label
-        )
+        field.child("dataSourceRef").check_attributes_if_set(reference, namespace=names.name_is_dns_label)
     if source is None:
         return
     if reference.namespace:
@@ -93,7 +91,7 @@ def _validate_data_source(
             source.kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         )
     if source.api_group:
-        field.check_non_default_attributes(source, api_group=names.check_dns1123_subdomain)
+        field.check_attributes_if_set(source, api_group=names.check_dns1123_subdomain)
 
 
 def validate_claim_template(template: v1.PersistentVolumeClaimTemplate, field: Field) -> None:
@@ -112,9 +110,9 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
     changed, before = new.spec, old.spec
     if not before.volume_name:
         before = replace(before, volume_name=changed.volume_name)
-    changed = _hide_allowed_storage_class_change(new, old, changed, field.child("metadata"))
+    changed = _undo_allowed_storage_class_change(new, old, changed, field.child("metadata"))
     if new.status.phase == "Bound":
-        changed = _mask_mutable_when_bound(changed, before)
+        changed = _revert_mutable_bound_pvc_fields(changed, before)
     if not semantic_equal(changed, before):
         field.child("spec").forbidden(_IMMUTABLE_SPEC + format_object_diff(before, changed))
     _validate_requested_size_change(new, old, field.child("spec", "resources", "requests", "storage"))
@@ -126,7 +124,7 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
         field.child("spec", "volumeAttributesClassName").forbidden(detail)
 
 
-def _hide_allowed_storage_class_change(
+def _undo_allowed_storage_class_change(
     new: v1.PersistentVolumeClaim,
     old: v1.PersistentVolumeClaim,
     changed: v1.PersistentVolumeClaimSpec,
@@ -151,7 +149,7 @@ def _hide_allowed_storage_class_change(
     return changed
 
 
-def _mask_mutable_when_bound(
+def _revert_mutable_bound_pvc_fields(
     changed: v1.PersistentVolumeClaimSpec, before: v1.PersistentVolumeClaimSpec
 ) -> v1.PersistentVolumeClaimSpec:
     requests = dict(changed.resources.requests)
@@ -184,7 +182,7 @@ def validate_claim_status_update(
     field.child("Spec").require_attributes(new.spec, "access_modes")
     status = field.child("status")
     for name, quantity in new.status.capacity.items():
-        resources.validate_basic_quantity(quantity, status.child("capacity").key(name))
+        resources.validate_quantity_not_negative(quantity, status.child("capacity").key(name))
     at = status.child("allocatedResourceStatuses")
     for name, state in new.status.allocated_resource_statuses.items():
         _validate_resource_key(name, at)
@@ -195,7 +193,7 @@ def validate_claim_status_update(
 
 def _validate_allocated_resources(allocated: Mapping[str, Quantity], field: Field) -> None:
     for name, quantity in allocated.items():
-        if _validate_resource_key(name, field) and resources.validate_basic_quantity(
+        if _validate_resource_key(name, field) and resources.validate_quantity_not_negative(
             quantity, field.key(name)
         ):
             resources.validate_resource_quantity(STORAGE, quantity, field.key(name))

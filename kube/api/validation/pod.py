@@ -116,7 +116,7 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         return
     masked = _mask_mutable_fields(new.spec, old.spec)
     if old.spec.scheduling_gates:
-        masked = _mask_gated_pod_fields(masked, old.spec, field.child("spec"))
+        masked = _check_and_revert_node_selection(masked, old.spec, field.child("spec"))
     if not semantic_equal(masked, old.spec):
         allowed = ",".join(_MUTABLE_FIELD_DESCRIPTIONS)
         detail = (
@@ -175,7 +175,7 @@ def _with_old_container_images(
     return tuple(replace(a, image=b.image) for a, b in zip(new, old, strict=True))
 
 
-def _mask_gated_pod_fields(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
+def _check_and_revert_node_selection(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
     """Validates changes to the node selector and node affinity, which may become stricter while a pod has
     scheduling gates. Returns the spec with those fields reset to the old values.
     """
@@ -256,6 +256,6 @@ def validate_pod_log_options(options: v1.PodLogOptions, field: Field) -> None:
     if options.stream is None:
         field.child("stream").required("must be specified")
         return
-    field.check_enum_members(options, named=False, stream=_STREAMS)
+    field.check_enum_attributes(options, named=False, stream=_STREAMS)
     if options.stream != "All" and options.tail_lines is not None:
         field.forbidden("`tailLines` and specific `stream` are mutually exclusive for now")

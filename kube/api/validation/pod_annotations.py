@@ -20,7 +20,7 @@ def validate_pod_annotations(annotations: Mapping[str, str], spec: PodSpec, fiel
     if deletion_cost(annotations) is None and "PodDeletionCost" in field.features:
         at = field.key(DELETION_COST_ANNOTATION)
         at.report_invalid(annotations[DELETION_COST_ANNOTATION], "must be a 32bit integer")
-    if security_context.has_profile_annotations(annotations):
+    if security_context.has_seccomp_or_apparmor_annotation(annotations):
         security_context.validate_profile_annotations(annotations, spec, field)
 
 

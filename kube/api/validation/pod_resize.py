@@ -184,7 +184,7 @@ def _mask_pod_level_resources(
         return None
     if old is not None:
         _forbid_resource_removal(new, old, "pod-level resource", at)
-    masked = _reset_requirements_cpu_memory(new, old or v1.ResourceRequirements())
+    masked = _revert_cpu_memory_requirements(new, old or v1.ResourceRequirements())
     if old is None and not (masked.requests or masked.limits or masked.claims):
         return None
     if not semantic_equal(masked, old):
@@ -193,10 +193,10 @@ def _mask_pod_level_resources(
 
 
 def _reset_container_cpu_and_memory(new: v1.Container, old: v1.Container) -> v1.Container:
-    return replace(new, resources=_reset_requirements_cpu_memory(new.resources, old.resources))
+    return replace(new, resources=_revert_cpu_memory_requirements(new.resources, old.resources))
 
 
-def _reset_requirements_cpu_memory(
+def _revert_cpu_memory_requirements(
     new: v1.ResourceRequirements, old: v1.ResourceRequirements
 ) -> v1.ResourceRequirements:
     return v1.ResourceRequirements(

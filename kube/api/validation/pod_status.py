@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from kube.api.helpers.restarts import has_restart_all_rule, should_restart
+from kube.api.helpers.restarts import has_restart_all_containers_rule, should_restart
 from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, container_statuses
 from kube.api.validation.pod_annotations import validate_pod_annotations_update
@@ -45,7 +45,9 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         container_statuses.validate_claim_statuses(status.resource_claim_statuses, new.spec, at)
     if status.extended_resource_claim_status is not None:
         at = field.child("status", "extendedResourceClaimStatus")
-        container_statuses.validate_extended_claim(status.extended_resource_claim_status, new.spec, at)
+        container_statuses.validate_extended_resource_claim(
+            status.extended_resource_claim_status, new.spec, at
+        )
     _validate_ips(
         [each.ip for each in status.pod_ips],
         [each.ip for each in before.pod_ips],
@@ -114,7 +116,7 @@ def _is_transition_allowed(
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:
         return True
-    if containers and has_restart_all_rule(spec):
+    if containers and has_restart_all_containers_rule(spec):
         return True
     terminated = status.state.terminated
     container = next((each for each in containers if each.name == status.name), None)

@@ -42,17 +42,17 @@ def _validate_spec(spec: PodDisruptionBudgetSpec, field: Field) -> None:
     available, unavailable = spec.min_available, spec.max_unavailable
     if available is not None and unavailable is not None:
         field.report_invalid(spec, "minAvailable and maxUnavailable cannot be both set")
-    for at, amount in field.non_null_members(spec, "min_available", "max_unavailable"):
+    for at, amount in field.non_null_attributes_with_paths(spec, "min_available", "max_unavailable"):
         int_or_percent.validate_positive_int_or_percent(amount, at)
         int_or_percent.validate_not_more_than_100_percent(amount, at)
     validate_label_selector(spec.selector, field.child("selector"))
-    field.check_enum_members(spec, unhealthy_pod_eviction_policy=_EVICTION_POLICIES)
+    field.check_enum_attributes(spec, unhealthy_pod_eviction_policy=_EVICTION_POLICIES)
 
 
 def validate_pdb_status_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
     status = new.status
     validate_conditions(status.conditions, field.child("status", "conditions"))
-    field.child("status").check_non_negative_members(
+    field.child("status").check_non_negative_attributes(
         status, "disruptions_allowed", "current_healthy", "desired_healthy", "expected_pods"
     )
     _validate_metadata_update(new, old, field)

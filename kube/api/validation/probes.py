@@ -33,8 +33,8 @@ def validate_readiness_probe(probe: v1.Probe, grace_period: int | None, field: F
 
 def _validate_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> None:
     _validate_handler(probe, grace_period, field)
-    field.check_non_negative_members(probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
-    field.check_non_negative_members(probe, "success_threshold", "failure_threshold")
+    field.check_non_negative_attributes(probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
+    field.check_non_negative_attributes(probe, "success_threshold", "failure_threshold")
     seconds = probe.termination_grace_period_seconds
     if seconds is not None and seconds <= 0:
         field.child("terminationGracePeriodSeconds").report_invalid(seconds, "must be greater than 0")
@@ -57,7 +57,7 @@ def _validate_handler(
 ) -> None:
     """Requires exactly one action. If several are set, only the first is validated."""
     own = "grpc" if isinstance(handler, v1.Probe) else "sleep"
-    given = field.non_null_members(handler, "exec", "http_get", "tcp_socket", own)
+    given = field.non_null_attributes_with_paths(handler, "exec", "http_get", "tcp_socket", own)
     if not given:
         field.required("must specify a handler type")
         return

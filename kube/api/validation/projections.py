@@ -31,15 +31,17 @@ _MAX_KUBE_CERT_LIFETIME_SECONDS: Final = 24 * 3600
 
 def validate_secret(source: v1.SecretVolumeSource, field: Field) -> None:
     field.require_attributes(source, "secret_name")
-    _validate_files(source, field)
+    _validate_default_mode_and_items(source, field)
 
 
 def validate_config_map(source: v1.ConfigMapVolumeSource, field: Field) -> None:
     field.require_attributes(source, "name")
-    _validate_files(source, field)
+    _validate_default_mode_and_items(source, field)
 
 
-def _validate_files(source: v1.SecretVolumeSource | v1.ConfigMapVolumeSource, field: Field) -> None:
+def _validate_default_mode_and_items(
+    source: v1.SecretVolumeSource | v1.ConfigMapVolumeSource, field: Field
+) -> None:
     checks.validate_file_mode(source.default_mode, field.child("defaultMode"))
     field.child("items").validate_each(source.items, _validate_key_to_path)
 
@@ -91,7 +93,7 @@ def _validate_sources(source: v1.ProjectedVolumeSource, field: Field) -> None:
     checks.validate_file_mode(source.default_mode, field.child("defaultMode"))
     taken: set[str] = set()
     for at, projection in field.child("sources").iter_items(source.sources):
-        given = at.non_null_members(projection, *_SOURCES)
+        given = at.non_null_attributes_with_paths(projection, *_SOURCES)
         for place, part in given:
             _validate_projection(part, place, field, taken)
         if len(given) > 1:
@@ -172,7 +174,7 @@ def _validate_certificate(
 ) -> None:
     signer, seconds = certificate.signer_name, certificate.max_expiration_seconds
     signers.validate_signer_name(signer, field.child("signerName"))
-    field.check_enum_members(certificate, named=False, key_type=_KEY_TYPES)
+    field.check_enum_attributes(certificate, named=False, key_type=_KEY_TYPES)
     if seconds is not None:
         at = field.child("maxExpirationSeconds")
         most = (

@@ -86,7 +86,7 @@ def validate_binding_update(new: Binding, old: Binding, field: Field) -> None:
 def _validate_role_ref(ref: rbac_v1.RoleRef, kinds: tuple[str, ...], field: Field) -> None:
     if ref.api_group != GROUP:
         field.child("apiGroup").add_not_supported_error(ref.api_group, (GROUP,), named=False)
-    field.check_enum_members(ref, named=False, kind=kinds)
+    field.check_enum_attributes(ref, named=False, kind=kinds)
     field.child("name").check_required(ref.name, names.check_path_segment_name)
 
 
@@ -105,7 +105,7 @@ def _validate_subject(subject: rbac_v1.Subject, namespaced: bool, field: Field) 
     field.require_attributes(subject, "name")
     match subject.kind:
         case "ServiceAccount":
-            field.check_non_default_attributes(subject, name=names.name_is_dns_subdomain)
+            field.check_attributes_if_set(subject, name=names.name_is_dns_subdomain)
             if subject.api_group:
                 field.child("apiGroup").add_not_supported_error(subject.api_group, ("",), named=False)
             if not namespaced and not subject.namespace:

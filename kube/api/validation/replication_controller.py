@@ -53,5 +53,5 @@ def validate_replication_controller_status_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     shares = ("fully_labeled_replicas", "ready_replicas", "available_replicas")
     field = field.child("status")
-    field.check_non_negative_members(new.status, "replicas", *shares, "observed_generation")
+    field.check_non_negative_attributes(new.status, "replicas", *shares, "observed_generation")
     validate_replica_counts(new.status, field, *shares)

@@ -29,7 +29,7 @@ from kube.api.validation.device_fields import (
 from kube.api.validation.device_selectors import (
     MAX_COST,
     MAX_SELECTORS,
-    validate_derived_expression,
+    validate_derived_attribute_cel,
     validate_selector,
 )
 from kube.api.validation.selectors import validate_node_selector
@@ -156,7 +156,7 @@ def _validate_derived_attributes(
             if attribute.name not in used:
                 at.child("name").report_invalid(attribute.name, _UNUSED_ATTRIBUTE)
         if attribute.expression:
-            costs.append(validate_derived_expression(attribute.expression, at.child("expression")))
+            costs.append(validate_derived_attribute_cel(attribute.expression, at.child("expression")))
 
     at = field.child("derivedAttributes")
     validate_list(

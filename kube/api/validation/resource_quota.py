@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kube.api.helpers.resource_names import is_standard_for_quota
+from kube.api.helpers.resource_names import is_standard_quota_resource
 from kube.api.types import core_v1 as v1
 from kube.api.validation.resources import resource_name_errors, validate_resource_quantity
 from kube.api.validation_base.field import IMMUTABLE, Field
@@ -59,7 +59,7 @@ def _validate_quantities(quantities: Mapping[str, Quantity], field: Field) -> No
     for name, quantity in quantities.items():
         at = field.key(name)
         at.check(name, resource_name_errors)
-        if "/" not in name and not is_standard_for_quota(name):
+        if "/" not in name and not is_standard_quota_resource(name):
             at.report_invalid(name, "must be a standard resource for quota")
         validate_resource_quantity(name, quantity, at)
 
@@ -96,7 +96,7 @@ def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown:
     if valid is None:
         return
     for name in sorted(spec.hard):
-        if is_standard_for_quota(name) and name not in valid:
+        if is_standard_quota_resource(name) and name not in valid:
             field.report_invalid(shown, "unsupported scope applied to resource")
 
 

@@ -99,7 +99,7 @@ def _validate_spec(spec: v1.ResourceSliceSpec, old: v1.ResourceSliceSpec | None,
     def validate_device(value: v1.Device, place: Field) -> None:
         _validate_device(value, before.get(value.name), place, has_place=bool(spec.per_device_node_selection))
 
-    most = _MAX_ADVANCED_DEVICES if any(map(_uses_advanced_features, spec.devices)) else _MAX_DEVICES
+    most = _MAX_ADVANCED_DEVICES if any(map(_has_taints_counters_or_lists, spec.devices)) else _MAX_DEVICES
     validate_list(
         spec.devices, field.child("devices"), validate_device, most=most, key=lambda each: each.name
     )
@@ -112,7 +112,7 @@ def _validate_spec(spec: v1.ResourceSliceSpec, old: v1.ResourceSliceSpec | None,
     )
 
 
-def _uses_advanced_features(device: v1.Device) -> bool:
+def _has_taints_counters_or_lists(device: v1.Device) -> bool:
     return bool(
         device.taints
         or device.consumes_counters
@@ -123,7 +123,9 @@ def _uses_advanced_features(device: v1.Device) -> bool:
 def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
     """Validates the node selection fields, and returns the names of those that are set."""
     given = []
-    for attribute, (at, place) in zip(attributes, field.iter_members(value, *attributes), strict=True):
+    for attribute, (at, place) in zip(
+        attributes, field.iter_attribute_paths_and_values(value, *attributes), strict=True
+    ):
         if place is None:
             continue
         if place == "":
@@ -178,7 +180,7 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
     validate_list(
         device.consumes_counters,
         field.child("consumesCounters"),
-        _validate_consumption,
+        _validate_counter_consumption,
         most=_MAX_CONSUMPTIONS,
         key=lambda each: each.counter_set,
     )
@@ -206,7 +208,7 @@ def _validate_map(
         validate(value, field.key(shown))
 
 
-def _validate_consumption(consumption: v1.DeviceCounterConsumption, field: Field) -> None:
+def _validate_counter_consumption(consumption: v1.DeviceCounterConsumption, field: Field) -> None:
     _validate_counters(consumption.counter_set, consumption.counters, field, "counterSet")
     validate_list(
         consumption.compatibility_groups,
@@ -236,17 +238,17 @@ def _validate_attribute(attribute: v1.DeviceAttribute, field: Field) -> None:
     given = [name for name in attribute.__struct_fields__ if getattr(attribute, name) not in (None, ())]
     for wire, single in (("string", attribute.string), ("version", attribute.version)):
         if single is not None:
-            _validate_value(single, field.child(wire), is_version=wire == "version")
+            _validate_attribute_string_value(single, field.child(wire), is_version=wire == "version")
     for wire, several in (("strings", attribute.strings), ("versions", attribute.versions)):
         for at, each in field.child(wire).iter_items(several):
-            _validate_value(each, at, is_version=wire == "versions")
+            _validate_attribute_string_value(each, at, is_version=wire == "versions")
     if not given:
         field.report_invalid("", "exactly one value must be specified")
     elif len(given) > 1:
         field.report_invalid(attribute, "exactly one value must be specified")
 
 
-def _validate_value(value: str, field: Field, *, is_version: bool) -> None:
+def _validate_attribute_string_value(value: str, field: Field, *, is_version: bool) -> None:
     if is_version and not _VERSION.fullmatch(value):
         field.report_invalid(value, "must be a string compatible with semver.org spec 2.0.0")
     field.check_max_bytes(value, _MAX_VALUE_LENGTH)

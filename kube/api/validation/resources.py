@@ -35,7 +35,7 @@ def resource_name_errors(name: str) -> tuple[str, ...]:
 def container_resource_name_errors(name: str) -> tuple[str, ...]:
     complaints = resource_name_errors(name)
     if "/" not in name:
-        if not resource_names.is_standard_for_containers(name):
+        if not resource_names.is_standard_container_resource(name):
             return (*complaints, "must be a standard resource for containers")
     elif not resource_names.is_native_resource(name) and not resource_names.is_extended_resource_name(name):
         return (*complaints, "doesn't follow extended resource name standard")
@@ -82,7 +82,7 @@ def validate_positive_quantity(quantity: Quantity, field: Field) -> bool:
     return False
 
 
-def validate_basic_quantity(quantity: Quantity, field: Field) -> bool:
+def validate_quantity_not_negative(quantity: Quantity, field: Field) -> bool:
     """Reports an error and returns False if the quantity, rounded to an integer, is negative."""
     if value(quantity) >= 0:
         return True
@@ -200,8 +200,10 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
         for name, amount in container_limits(spec).items()
         if resource_names.is_huge_page_resource(name)
     }
-    _validate_container_totals(spec, "requests", sum_container_requests(spec), field.child("requests"))
-    _validate_container_totals(spec, "limits", pages, field.child("limits"))
+    _validate_pod_covers_container_sum(
+        spec, "requests", sum_container_requests(spec), field.child("requests")
+    )
+    _validate_pod_covers_container_sum(spec, "limits", pages, field.child("limits"))
     for container_field, container in field.child("containers").iter_items(spec.containers):
         for name, limit in container.resources.limits.items():
             most = stated.limits.get(name)
@@ -210,7 +212,9 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
                 at.report_invalid(limit, f"must be less than or equal to pod limits of {most}")
 
 
-def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field) -> None:
+def _validate_pod_covers_container_sum(
+    spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field
+) -> None:
     """Checks that the pod-level values cover ``amounts``, the totals of the containers. ``what`` is
     "requests" or "limits".
     """

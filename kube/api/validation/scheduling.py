@@ -115,7 +115,7 @@ def validate_topology_spread_constraints(
         if i < last[pair]:
             at.child("{topologyKey, whenUnsatisfiable}").duplicate(f"{{{pair[0]}, {pair[1]}}}")
         _validate_min_domains(constraint, at.child("minDomains"))
-        at.check_enum_members(
+        at.check_enum_attributes(
             constraint, node_affinity_policy=_NODE_POLICIES, node_taints_policy=_NODE_POLICIES
         )
         _validate_label_keys(constraint.label_selector, constraint.match_label_keys, (), at)
@@ -225,11 +225,11 @@ def validate_node_affinity_mutation(
         at.report_invalid(new_terms, "no additions/deletions to non-empty NodeSelectorTerms list are allowed")
         return
     for i, (new_term, old_term) in enumerate(zip(new_terms, old_terms, strict=False)):
-        if not _has_only_additions(new_term, old_term):
+        if not _only_appends_requirements(new_term, old_term):
             at.index(i).report_invalid(new_term, "only additions are allowed (no mutations or deletions)")
 
 
-def _has_only_additions(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
+def _only_appends_requirements(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
     if not old.match_expressions and not old.match_fields:
         return not new.match_expressions and not new.match_fields
     return (

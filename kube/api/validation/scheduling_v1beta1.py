@@ -51,7 +51,9 @@ def _validate_policy(policy: Any, field: Field) -> None:
     """
     _require_exactly_one_union_member(field, basic=policy.basic is not None, gang=policy.gang is not None)
     if policy.gang is not None:
-        for at, count in field.child("gang").iter_members(policy.gang, *policy.gang.__struct_fields__):
+        for at, count in field.child("gang").iter_attribute_paths_and_values(
+            policy.gang, *policy.gang.__struct_fields__
+        ):
             if count == 0 and policy.gang == policy.gang.__class__():
                 at.required()
             elif count is not None and count < 1:
@@ -91,7 +93,7 @@ def _validate_scheduling(group: Any, field: Field) -> None:
         )
 
 
-def _validate_group(group: v1beta1.PodGroupSpec | _Template, field: Field) -> None:
+def _validate_pod_group_spec_fields(group: v1beta1.PodGroupSpec | _Template, field: Field) -> None:
     _validate_scheduling(group, field)
     field.child("preemptionPolicy").check_enum(group.preemption_policy, ("Never", "PreemptLowerPriority"))
     if group.priority_class_name:
@@ -113,7 +115,7 @@ def validate_pod_group(group: v1beta1.PodGroup, field: Field) -> None:
         at.child("parentCompositePodGroupName").check(parent, names.check_dns1123_subdomain)
         if group.spec.workload_ref is None:
             at.child("workloadRef").required("must be set when parentCompositePodGroupName is set")
-    _validate_group(group.spec, at)
+    _validate_pod_group_spec_fields(group.spec, at)
 
 
 def _validate_policy_update(new: Any, old: Any, field: Field) -> None:
@@ -141,7 +143,9 @@ def validate_pod_group_update(new: v1beta1.PodGroup, old: v1beta1.PodGroup, fiel
 
 def _check_immutable_fields(new: Any, old: Any, field: Field) -> None:
     present = [name for name in _IMMUTABLE_FIELDS if hasattr(new, name)]
-    for attribute, (at, value) in zip(present, field.iter_members(new, *present), strict=True):
+    for attribute, (at, value) in zip(
+        present, field.iter_attribute_paths_and_values(new, *present), strict=True
+    ):
         if value != getattr(old, attribute):
             at.report_invalid(None, IMMUTABLE)
 
@@ -178,7 +182,7 @@ def validate_workload(workload: v1beta1.Workload, field: Field) -> None:
     for place, composite in at.child("compositePodGroupTemplates").iter_items(
         spec.composite_pod_group_templates
     ):
-        if _count_levels(composite) > _MAX_DEPTH:
+        if _template_tree_depth(composite) > _MAX_DEPTH:
             detail = f"maximum template hierarchy depth is {_MAX_DEPTH}"
             place.report_invalid(composite.composite_pod_group_templates, detail)
     if len({(each.priority_class_name, each.priority) for each in spec.pod_group_templates}) > 1:
@@ -196,16 +200,16 @@ def _iter_descendants(parent: _Parent) -> Iterator[_Template]:
         yield from _iter_descendants(composite)
 
 
-def _count_levels(composite: v1beta1.CompositePodGroupTemplate) -> int:
+def _template_tree_depth(composite: v1beta1.CompositePodGroupTemplate) -> int:
     """Returns the depth of a tree of templates, including one level for the PodGroup templates at its leaves."""
-    return 1 + max(map(_count_levels, composite.composite_pod_group_templates), default=1)
+    return 1 + max(map(_template_tree_depth, composite.composite_pod_group_templates), default=1)
 
 
 def _validate_templates(parent: _Parent, taken: set[str], field: Field) -> None:
     """Validates a Workload's templates recursively. ``taken`` collects their names, which must be unique in
     the Workload.
     """
-    for at, templates in field.iter_members(parent, *_TEMPLATE_LISTS):
+    for at, templates in field.iter_attribute_paths_and_values(parent, *_TEMPLATE_LISTS):
         at.check_max_items(templates, _MAX_TEMPLATES)
         known = set[str]()
         for place, template in at.iter_items(templates):
@@ -213,7 +217,7 @@ def _validate_templates(parent: _Parent, taken: set[str], field: Field) -> None:
             if template.name in taken:
                 place.child("name").duplicate(template.name)
             place.child("name").check_required(template.name, names.check_dns1123_label)
-            _validate_group(template, place)
+            _validate_pod_group_spec_fields(template, place)
         taken |= known
     for at, composite in field.child("compositePodGroupTemplates").iter_items(
         parent.composite_pod_group_templates
@@ -234,7 +238,9 @@ def validate_workload_update(new: v1beta1.Workload, old: v1beta1.Workload, field
 
 
 def _validate_templates_update(new: _Parent, old: _Parent, field: Field) -> None:
-    for name, (at, templates) in zip(_TEMPLATE_LISTS, field.iter_members(new, *_TEMPLATE_LISTS), strict=True):
+    for name, (at, templates) in zip(
+        _TEMPLATE_LISTS, field.iter_attribute_paths_and_values(new, *_TEMPLATE_LISTS), strict=True
+    ):
         held = {each.name: each for each in getattr(old, name)}
         for place, template in at.iter_items(templates):
             before = held.pop(template.name, None)

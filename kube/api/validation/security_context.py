@@ -40,20 +40,22 @@ def validate_pod_security_context(
 ) -> None:
     if context is None or (context == _DEFAULT_CONTEXT and not spec.share_process_namespace):
         return
-    for at, number in field.non_null_members(context, "fs_group", "run_as_user", "run_as_group"):
+    for at, number in field.non_null_attributes_with_paths(
+        context, "fs_group", "run_as_user", "run_as_group"
+    ):
         at.check(number, names.check_user_id)
     field.child("supplementalGroups").validate_each_item(context.supplemental_groups, names.check_group_id)
     if spec.share_process_namespace and spec.host_pid:
         detail = "ShareProcessNamespace and HostPID cannot both be enabled"
         field.child("shareProcessNamespace").report_invalid(True, detail)
     _validate_sysctls(context.sysctls, spec, field.child("sysctls"))
-    field.check_enum_members(context, fs_group_change_policy=("Always", "OnRootMismatch"))
+    field.check_enum_attributes(context, fs_group_change_policy=("Always", "OnRootMismatch"))
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
     validate_windows_options(context.windows_options, field.child("windowsOptions"))
     _validate_apparmor(context.app_armor_profile, field.child("appArmorProfile"))
-    field.check_enum_members(context, supplemental_groups_policy=("Merge", "Strict"))
+    field.check_enum_attributes(context, supplemental_groups_policy=("Merge", "Strict"))
     policies = ("MountOption", "Recursive") if "SELinuxMount" in field.features else ("Recursive",)
-    field.check_enum_members(context, se_linux_change_policy=policies)
+    field.check_enum_attributes(context, se_linux_change_policy=policies)
 
 
 def _validate_sysctls(sysctls: tuple[v1.Sysctl, ...], spec: v1.PodSpec, field: Field) -> None:
@@ -144,7 +146,7 @@ def _validate_apparmor(profile: v1.AppArmorProfile | None, field: Field) -> None
                 at.required("must be set when AppArmor type is Localhost")
             elif local != local.strip():
                 at.report_invalid(local, "must not be padded with whitespace")
-            if local is not None and names.exceeds_bytes(local, _PATH_MAX):
+            if local is not None and names.exceeds_utf8_byte_limit(local, _PATH_MAX):
                 at.too_long(_PATH_MAX)
         case "RuntimeDefault" | "Unconfined":
             if local is not None:
@@ -158,7 +160,7 @@ def _validate_apparmor(profile: v1.AppArmorProfile | None, field: Field) -> None
 # Legacy seccomp and AppArmor annotations, which predate the securityContext fields.
 
 
-def has_profile_annotations(annotations: Mapping[str, str]) -> bool:
+def has_seccomp_or_apparmor_annotation(annotations: Mapping[str, str]) -> bool:
     prefixes = (SECCOMP_CONTAINER_PREFIX, APPARMOR_PREFIX)
     return SECCOMP_POD_ANNOTATION in annotations or any(key.startswith(prefixes) for key in annotations)
 
@@ -188,12 +190,14 @@ def _validate_seccomp_annotation(profile: str, field: Field) -> None:
 
 def validate_annotations_match_fields(annotations: Mapping[str, str], spec: v1.PodSpec, field: Field) -> None:
     """If an annotation and a field both specify a profile, they must match."""
-    if not has_profile_annotations(annotations):
+    if not has_seccomp_or_apparmor_annotation(annotations):
         return
     context = spec.security_context
     if context is not None and SECCOMP_POD_ANNOTATION in annotations:
         at = field.child("securityContext", "seccompProfile")
-        _check_profile_matches(annotations[SECCOMP_POD_ANNOTATION], context.seccomp_profile, at, "seccomp")
+        _check_annotation_matches_profile(
+            annotations[SECCOMP_POD_ANNOTATION], context.seccomp_profile, at, "seccomp"
+        )
     _check_container_profiles_match("seccomp", annotations, spec, field)
     if spec.os is None or spec.os.name != "windows":
         _check_container_profiles_match("apparmor", annotations, spec, field)
@@ -211,15 +215,15 @@ def _check_container_profiles_match(
         context = container.security_context
         if kind == "seccomp":
             seccomp = context.seccomp_profile if context is not None else None
-            _check_profile_matches(annotation, seccomp, at.child("seccompProfile"), kind)
+            _check_annotation_matches_profile(annotation, seccomp, at.child("seccompProfile"), kind)
             continue
         apparmor = context.app_armor_profile if context is not None else None
         if apparmor is None and spec.security_context is not None:
             apparmor = spec.security_context.app_armor_profile
-        _check_profile_matches(annotation, apparmor, at.child("appArmorProfile"), kind)
+        _check_annotation_matches_profile(annotation, apparmor, at.child("appArmorProfile"), kind)
 
 
-def _check_profile_matches(
+def _check_annotation_matches_profile(
     annotation: str, profile: v1.SeccompProfile | v1.AppArmorProfile | None, field: Field, kind: str
 ) -> None:
     if profile is None:

@@ -93,7 +93,9 @@ def _validate_topology_annotations(service: v1.Service, field: Field) -> None:
 
 
 def _validate_external_name(spec: v1.ServiceSpec, field: Field) -> None:
-    for at, given in field.non_null_members(spec, "cluster_ips", "ip_families", "ip_family_policy"):
+    for at, given in field.non_null_attributes_with_paths(
+        spec, "cluster_ips", "ip_families", "ip_family_policy"
+    ):
         if given != ():
             at.forbidden("may not be set for ExternalName services")
     at, cname = field.child("externalName"), spec.external_name.removesuffix(".")
@@ -109,19 +111,19 @@ def _validate_port(port: v1.ServicePort, require_name: bool, seen: set[str], fie
     field.child("port").check(port.port, names.check_port_number)
     field.child("protocol").require_one_of(port.protocol, PROTOCOLS)
     checks.validate_port_number_or_name(port.target_port, field.child("targetPort"))
-    field.check_non_default_attributes(port, app_protocol=names.check_label_key)
+    field.check_attributes_if_set(port, app_protocol=names.check_label_key)
 
 
 def _validate_session_affinity(spec: v1.ServiceSpec, field: Field) -> None:
     affinity, at = spec.session_affinity, field.child("sessionAffinityConfig")
     field.child("sessionAffinity").require_one_of(affinity, _AFFINITIES)
     if affinity == "ClientIP":
-        _validate_client_ip(spec.session_affinity_config, at)
+        _validate_client_ip_affinity_config(spec.session_affinity_config, at)
     elif affinity == "None" and spec.session_affinity_config is not None:
         at.forbidden("must not be set when session affinity is None")
 
 
-def _validate_client_ip(config: v1.SessionAffinityConfig | None, field: Field) -> None:
+def _validate_client_ip_affinity_config(config: v1.SessionAffinityConfig | None, field: Field) -> None:
     detail = "when session affinity type is ClientIP"
     at = field.child("clientIP", "timeoutSeconds")
     if config is None:
@@ -161,13 +163,13 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
         if not balanced:
             at.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
         for text_field, text in at.iter_items(ranges):
-            text_field.check(text.strip(), checks.legacy_cidr_validator(field))
+            text_field.check(text.strip(), checks.make_legacy_cidr_validator(field))
     elif (annotation := service.metadata.annotations.get(_SOURCE_RANGES)) is not None:
         at = field.child("metadata", "annotations").key(_SOURCE_RANGES)
         if not balanced:
             at.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
         for text in annotation.strip().split(",") if annotation.strip() else ():
-            at.check(text.strip(), checks.legacy_cidr_validator(field))
+            at.check(text.strip(), checks.make_legacy_cidr_validator(field))
     if spec.allocate_load_balancer_node_ports is not None and not balanced:
         field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
     if spec.allocate_load_balancer_node_ports is None and balanced:
@@ -204,8 +206,8 @@ def _validate_external_traffic(service: v1.Service, field: Field) -> None:
 def _validate_internal_traffic(spec: v1.ServiceSpec, field: Field) -> None:
     if spec.internal_traffic_policy is None and spec.type in (NODE_PORT, LOAD_BALANCER, CLUSTER_IP):
         field.child("internalTrafficPolicy").required()
-    field.check_enum_members(spec, internal_traffic_policy=_TRAFFIC_POLICIES)
-    field.check_enum_members(
+    field.check_enum_attributes(spec, internal_traffic_policy=_TRAFFIC_POLICIES)
+    field.check_enum_attributes(
         spec,
         named=False,
         traffic_distribution=_TRAFFIC_DISTRIBUTIONS
@@ -236,7 +238,7 @@ def validate_service_status_update(new: v1.Service, old: v1.Service, field: Fiel
 
 
 def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
-    field.check_non_default_attributes(ingress, ip=checks.make_legacy_ip_validator(field))
+    field.check_attributes_if_set(ingress, ip=checks.make_legacy_ip_validator(field))
     at, mode = field.child("ipMode"), ingress.ip_mode
     if mode is None:
         if ingress.ip:

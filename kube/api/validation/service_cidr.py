@@ -27,10 +27,10 @@ def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG
 
 def _validate_parent(parent: ParentReference, field: Field) -> None:
     """Validates an IPAddress's parent reference. Its group may be empty, because Services belong to the core group."""
-    field.check_non_default_attributes(parent, group=names.check_dns1123_subdomain)
-    for at, value in field.iter_members(parent, "resource", "name"):
+    field.check_attributes_if_set(parent, group=names.check_dns1123_subdomain)
+    for at, value in field.iter_attribute_paths_and_values(parent, "resource", "name"):
         at.check_required(value, names.check_path_segment_name)
-    field.check_non_default_attributes(parent, namespace=names.check_path_segment_name)
+    field.check_attributes_if_set(parent, namespace=names.check_path_segment_name)
 
 
 def validate_ip_address_update(new: IPAddress, old: IPAddress, field: Field) -> None:

@@ -64,15 +64,17 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
         old is not None and old.update_strategy.type == "Recreate"
     )
     _validate_strategy(spec.update_strategy, may_recreate, field.child("updateStrategy"))
-    for at, retention in field.non_null_members(spec, "persistent_volume_claim_retention_policy"):
-        at.check_enum_members(
+    for at, retention in field.non_null_attributes_with_paths(
+        spec, "persistent_volume_claim_retention_policy"
+    ):
+        at.check_enum_attributes(
             retention, when_deleted=_PVC_RETENTION_POLICIES, when_scaled=_PVC_RETENTION_POLICIES
         )
-    field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
+    field.check_non_negative_attributes(spec, "replicas", "min_ready_seconds")
     if spec.ordinals is not None:
         field.child("ordinals.start").check_non_negative(spec.ordinals.start)
     if old is None:
-        field.check_non_default_attributes(spec, service_name=names.check_dns1123_label)
+        field.check_attributes_if_set(spec, service_name=names.check_dns1123_label)
         claims = spec.volume_claim_templates if "1.34" in field.features else ()
         for at, claim in field.child("volumeClaimTemplates").iter_items(claims):
             validate_claim_spec(claim.spec, at.child("spec"))
@@ -146,7 +148,7 @@ def validate_stateful_set_status_update(
 ) -> None:
     status, at = new.status, field.child("status")
     shares = ("ready_replicas", "current_replicas", "updated_replicas", "available_replicas")
-    at.check_non_negative_members(status, "replicas", *shares, "observed_generation", "collision_count")
+    at.check_non_negative_attributes(status, "replicas", *shares, "observed_generation", "collision_count")
     workload.validate_replica_counts(status, at, *shares, ready="status.readyReplicas")
     validate_object_meta_update(new.metadata, old.metadata, field)
     workload.validate_collision_count(status.collision_count, old.status.collision_count, at)

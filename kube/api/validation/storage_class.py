@@ -27,7 +27,7 @@ def validate_storage_class(storage_class: StorageClass, field: Field) -> None:
     _validate_parameters(storage_class.parameters, True, field.child("parameters"))
     policy = storage_class.reclaim_policy
     field.child("reclaimPolicy").check_enum(policy or None, _RECLAIM_POLICIES)
-    field.check_enum_members(storage_class, volume_binding_mode=_BINDING_MODES)
+    field.check_enum_attributes(storage_class, volume_binding_mode=_BINDING_MODES)
     _validate_topologies(storage_class.allowed_topologies, field.child("allowedTopologies"))
 
 

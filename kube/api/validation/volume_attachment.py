@@ -88,7 +88,7 @@ def _validate_status(status: storage_v1.VolumeAttachmentStatus, field: Field) ->
     at = field.child("attachmentMetadata")
     if _metadata_size(status.attachment_metadata) > MAX_METADATA_SIZE:
         at.too_long(MAX_METADATA_SIZE)
-    for at, error in field.non_null_members(status, "attach_error", "detach_error"):
+    for at, error in field.non_null_attributes_with_paths(status, "attach_error", "detach_error"):
         at.child("message").check_max_bytes(error.message, _MESSAGE_MAX)
         if error.error_code is not None and error.error_code < 0:
             at.child("errorCode").report_invalid(error.error_code, names.range_error(0, MAX_INT32))

@@ -56,7 +56,7 @@ def validate_host_path(source: core_v1.HostPathVolumeSource, field: Field) -> No
         field.child("path").required()
         return
     checks.validate_no_backsteps(source.path, field.child("path"))
-    field.check_enum_members(source, type=_HOST_PATH_TYPES)
+    field.check_enum_attributes(source, type=_HOST_PATH_TYPES)
 
 
 def validate_git_repo(source: core_v1.GitRepoVolumeSource, field: Field) -> None:
@@ -203,10 +203,10 @@ _AZURE_BLOB: Final = ("https://{account-name}.blob.core.windows.net/{container-n
 
 def validate_azure_disk(source: core_v1.AzureDiskVolumeSource, field: Field) -> None:
     field.require_attributes(source, "disk_name", "disk_uri")
-    field.check_enum_members(source, caching_mode=_AZURE_CACHING)
+    field.check_enum_attributes(source, caching_mode=_AZURE_CACHING)
     if source.kind is None:
         return
-    field.check_enum_members(source, kind=_AZURE_KINDS)
+    field.check_enum_attributes(source, kind=_AZURE_KINDS)
     managed = source.kind == "Managed"
     if not source.disk_uri.startswith("/subscriptions/" if managed else "https://"):
         field.child("diskURI").add_not_supported_error(
@@ -242,7 +242,7 @@ def _validate_secret_ref(
         field.child("secretRef", "namespace").required()
 
 
-def validate_local(source: core_v1.LocalVolumeSource, field: Field) -> None:
+def validate_local_volume_source(source: core_v1.LocalVolumeSource, field: Field) -> None:
     if not source.path:
         field.child("path").required()
     else:
@@ -273,7 +273,9 @@ def validate_persistent_csi(source: core_v1.CSIPersistentVolumeSource, field: Fi
     validate_csi_driver_name(source.driver, field.child("driver"))
     field.require_attributes(source, "volume_handle")
     steps = ("controller_publish", "controller_expand", "node_publish", "node_expand")
-    for at, reference in field.non_null_members(source, *(f"{step}_secret_ref" for step in steps)):
+    for at, reference in field.non_null_attributes_with_paths(
+        source, *(f"{step}_secret_ref" for step in steps)
+    ):
         at.child("name").check_required(reference.name, names.check_dns1123_subdomain)
         at.child("namespace").check_required(reference.namespace, names.check_dns1123_label)
 

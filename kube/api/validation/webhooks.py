@@ -68,12 +68,12 @@ def _validate_webhook_config(
 def _validate_webhook(webhook: Webhook, pure: bool, field: Field) -> None:
     validate_fully_qualified_name(webhook.name, field.child("name"))
     field.child("rules").validate_each(webhook.rules, admission_rules.validate_rule)
-    field.check_enum_members(webhook, failure_policy=admission_rules.FAILURE_POLICIES)
-    field.check_enum_members(webhook, match_policy=admission_rules.MATCH_POLICIES)
+    field.check_enum_attributes(webhook, failure_policy=admission_rules.FAILURE_POLICIES)
+    field.check_enum_attributes(webhook, match_policy=admission_rules.MATCH_POLICIES)
     allowed = _NO_SIDE_EFFECTS if pure else _SIDE_EFFECTS
     if webhook.side_effects is None:
         field.child("sideEffects").required(f"must specify one of {', '.join(allowed)}")
-    field.check_enum_members(webhook, side_effects=allowed)
+    field.check_enum_attributes(webhook, side_effects=allowed)
     seconds = webhook.timeout_seconds
     if seconds is not None and not 1 <= seconds <= _MAX_TIMEOUT:
         field.child("timeoutSeconds").report_invalid(
@@ -82,7 +82,7 @@ def _validate_webhook(webhook: Webhook, pure: bool, field: Field) -> None:
     validate_label_selector(webhook.namespace_selector, field.child("namespaceSelector"))
     validate_label_selector(webhook.object_selector, field.child("objectSelector"))
     if isinstance(webhook, admission.MutatingWebhook):
-        field.check_enum_members(webhook, reinvocation_policy=_REINVOCATION_POLICIES)
+        field.check_enum_attributes(webhook, reinvocation_policy=_REINVOCATION_POLICIES)
     admission_rules.validate_client_config(webhook.client_config, field.child("clientConfig"))
 
 
@@ -90,5 +90,5 @@ def validate_fully_qualified_name(name: str, field: Field) -> None:
     """Requires a domain name with at least three segments."""
     if not name:
         field.required()
-    elif field.check_and_join_errors(name, names.check_dns1123_subdomain) and name.count(".") < 2:
+    elif field.check_with_single_joined_error(name, names.check_dns1123_subdomain) and name.count(".") < 2:
         field.report_invalid(name, "should be a domain with at least three segments separated by dots")

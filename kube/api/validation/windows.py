@@ -38,7 +38,7 @@ def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, f
     elif spec is not None and len(spec.encode()) > _MAX_GMSA_SPEC_KIB * 1024:
         detail = f"gmsaCredentialSpec size must be under {_MAX_GMSA_SPEC_KIB} KiB"
         field.child("gmsaCredentialSpec").report_invalid(spec, detail)
-    field.check_non_default_attributes(options, run_as_user_name=_user_name_errors)
+    field.check_attributes_if_set(options, run_as_user_name=_user_name_errors)
 
 
 def _user_name_errors(text: str) -> list[str]:
@@ -143,7 +143,7 @@ def _reject_linux_only_fields(spec: v1.PodSpec, field: Field) -> None:
     if context is not None:
         _forbid_on_windows(context, context_field, "app_armor_profile", "se_linux_options", "seccomp_profile")
     _forbid_on_windows(spec, field, "host_users")
-    for at, given in field.iter_members(spec, "host_pid", "host_ipc"):
+    for at, given in field.iter_attribute_paths_and_values(spec, "host_pid", "host_ipc"):
         if given:
             at.forbidden(_WINDOWS)
     if context is not None:
@@ -158,6 +158,6 @@ def _reject_linux_only_fields(spec: v1.PodSpec, field: Field) -> None:
 
 
 def _forbid_on_windows(struct: object, field: Field, *attributes: str) -> None:
-    for at, value in field.iter_members(struct, *attributes):
+    for at, value in field.iter_attribute_paths_and_values(struct, *attributes):
         if value is not None and value != ():
             at.forbidden(_WINDOWS)

@@ -61,7 +61,7 @@ def validate_replica_counts(
     status: Any, field: Field, *attributes: str, ready: str = "readyReplicas"
 ) -> None:
     """Checks that the given counts do not exceed ``replicas``, and that available does not exceed ready."""
-    for at, number in field.iter_members(status, *attributes):
+    for at, number in field.iter_attribute_paths_and_values(status, *attributes):
         if number > status.replicas:
             at.report_invalid(number, "cannot be greater than status.replicas")
     if status.available_replicas > status.ready_replicas:

@@ -18,10 +18,10 @@ import msgspec
 
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.validation_base.equality import semantic_equal
-from kube.api.validation_base.internal_form import to_error_message_value
+from kube.api.validation_base.internal_form import prepare_value_for_error_message
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, GoNamedString, Path
-from kube.apimachinery.names import exceeds_bytes
+from kube.apimachinery.names import exceeds_utf8_byte_limit
 from kube.base.cost import EventLoopWorkBudget, charge_loop_work_budget, current_budget
 
 T = TypeVar("T")
@@ -63,17 +63,21 @@ class Field(Path, frozen=True, gc=False):
         """Returns a ``(field, item)`` pair for each list item."""
         return ((self.index(i), value) for i, value in enumerate(values))
 
-    def iter_members(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
+    def iter_attribute_paths_and_values(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given struct attributes."""
         names = _json_names_by_attribute(struct.__class__)
         return ((self.child(names[attribute]), getattr(struct, attribute)) for attribute in attributes)
 
-    def non_null_members(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
+    def non_null_attributes_with_paths(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given attributes that is not None."""
-        return [(at, value) for at, value in self.iter_members(struct, *attributes) if value is not None]
+        return [
+            (at, value)
+            for at, value in self.iter_attribute_paths_and_values(struct, *attributes)
+            if value is not None
+        ]
 
     def _abort_on_first_error(self, error: Callable[..., FieldError], *arguments: Any) -> None:
-        self.errors.append(error(self, *map(to_error_message_value, arguments)))
+        self.errors.append(error(self, *map(prepare_value_for_error_message, arguments)))
 
     def add_error(self, error: FieldError) -> None:
         """Records an existing FieldError."""
@@ -126,7 +130,7 @@ class Field(Path, frozen=True, gc=False):
         if found := complaints(value):
             self.report_invalid(value, *found)
 
-    def check_and_join_errors(
+    def check_with_single_joined_error(
         self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = ""
     ) -> bool:
         """Records all messages from ``complaints`` as a single error. Returns whether the value is valid."""
@@ -174,7 +178,7 @@ class Field(Path, frozen=True, gc=False):
             self.add_too_many_error(len(values), most)
 
     def check_max_bytes(self, text: str, most: int) -> None:
-        if exceeds_bytes(text, most):
+        if exceeds_utf8_byte_limit(text, most):
             self.too_long(most)
 
     def check_non_negative(self, number: int | None) -> None:
@@ -184,27 +188,29 @@ class Field(Path, frozen=True, gc=False):
     # The following methods take a struct and the Python names of its attributes.
 
     def require_attributes(self, struct: Any, *attributes: str) -> None:
-        for at, value in self.iter_members(struct, *attributes):
+        for at, value in self.iter_attribute_paths_and_values(struct, *attributes):
             if not value:
                 at.required()
 
-    def check_enum_members(self, struct: Any, *, named: bool = True, **choices: Sequence[str]) -> None:
+    def check_enum_attributes(self, struct: Any, *, named: bool = True, **choices: Sequence[str]) -> None:
         """Report each attribute whose value is set, but is not among its choices."""
-        for (at, value), supported in zip(self.iter_members(struct, *choices), choices.values(), strict=True):
+        for (at, value), supported in zip(
+            self.iter_attribute_paths_and_values(struct, *choices), choices.values(), strict=True
+        ):
             at.check_enum(value, supported, named=named)
 
-    def check_non_default_attributes(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
+    def check_attributes_if_set(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
         """Runs the given check on each attribute that differs from its default."""
         empty = _default_instance(struct.__class__)
         for (at, value), (attribute, check) in zip(
-            self.iter_members(struct, *checks), checks.items(), strict=True
+            self.iter_attribute_paths_and_values(struct, *checks), checks.items(), strict=True
         ):
             if value != getattr(empty, attribute):
                 at.check(value, check)
 
-    def check_non_negative_members(self, struct: Any, *attributes: str) -> None:
+    def check_non_negative_attributes(self, struct: Any, *attributes: str) -> None:
         """Reports each of the given attributes that is negative."""
-        for at, number in self.iter_members(struct, *attributes):
+        for at, number in self.iter_attribute_paths_and_values(struct, *attributes):
             at.check_non_negative(number)
 
     def check_immutable(self, new: object, old: object, *attributes: str) -> None:
@@ -213,7 +219,9 @@ class Field(Path, frozen=True, gc=False):
             if not semantic_equal(new, old):
                 self.report_invalid(new, IMMUTABLE)
             return
-        for attribute, (at, value) in zip(attributes, self.iter_members(new, *attributes), strict=True):
+        for attribute, (at, value) in zip(
+            attributes, self.iter_attribute_paths_and_values(new, *attributes), strict=True
+        ):
             at.check_immutable(value, getattr(old, attribute))
 
 

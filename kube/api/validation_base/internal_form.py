@@ -21,25 +21,29 @@ from kube.apimachinery.time import ZERO_TIME
 _INTERNAL_TSV_PATH: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
-def to_error_message_value(value: object) -> object:
+def prepare_value_for_error_message(value: object) -> object:
     """Prepares a value for an error message by converting API structs, also in lists and maps, to the internal form."""
     one = value
     if isinstance(value, (tuple, Mapping)):
         if not value:
             return None  # Upstream prints an empty list or map as nil.
         one = next(iter(value.values() if isinstance(value, Mapping) else value))
-    return msgspec.Raw(msgspec.json.encode(to_internal_form(value))) if isinstance(one, ApiStruct) else value
+    return (
+        msgspec.Raw(msgspec.json.encode(to_go_internal_field_names(value)))
+        if isinstance(one, ApiStruct)
+        else value
+    )
 
 
-def to_internal_form(value: Any) -> Any:
+def to_go_internal_field_names(value: Any) -> Any:
     """Converts an API value to nested dicts with upstream's internal field names and order."""
     if isinstance(value, ApiStruct):
         package = type(value).__module__.rpartition(".")[2].rpartition("_")[0]
         return _convert_struct(value, package) if package else parse_json(encode(value))
     if isinstance(value, Mapping):
-        return {key: to_internal_form(value[key]) for key in sorted(value)} or None
+        return {key: to_go_internal_field_names(value[key]) for key in sorted(value)} or None
     if isinstance(value, tuple):
-        return [to_internal_form(each) for each in value] or None
+        return [to_go_internal_field_names(each) for each in value] or None
     if isinstance(value, float) and value.is_integer():
         return int(value)
     return None if value == b"" or value is NO_RAW or value is ZERO_TIME else value
@@ -51,11 +55,11 @@ def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
     tree: dict[str, Any] = {}
     for name, attribute in _internal_field_names(type(value), package):
         if name == "Metadata":
-            tree |= to_internal_form(getattr(value, attribute))
+            tree |= to_go_internal_field_names(getattr(value, attribute))
         elif package == "apiextensions" and name in _UNION_FIELDS:
             tree[name] = _schema_union_to_internal_form(name, getattr(value, attribute))
         else:
-            tree[name] = to_internal_form(getattr(value, attribute))
+            tree[name] = to_go_internal_field_names(getattr(value, attribute))
     if isinstance(value, PodSpec):
         tree["SecurityContext"] = _host_namespace_fields(value) | tree["SecurityContext"]
     return tree
@@ -70,9 +74,12 @@ struct with two members.
 def _schema_union_to_internal_form(name: str, value: Any) -> dict[str, Any] | None:
     if value is None:
         return None
-    schema = to_internal_form(value) if isinstance(value, ApiStruct) else None
+    schema = to_go_internal_field_names(value) if isinstance(value, ApiStruct) else None
     if name == "Items":
-        return {"Schema": schema, "JSONSchemas": to_internal_form(value) if schema is None else None}
+        return {
+            "Schema": schema,
+            "JSONSchemas": to_go_internal_field_names(value) if schema is None else None,
+        }
     return {"Allows": value is not False, "Schema": schema}
 
 

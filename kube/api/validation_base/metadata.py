@@ -100,17 +100,17 @@ def validate_managed_fields(entries: Sequence[ManagedFieldsEntry], field: Field)
         manager = entry.manager
         if len(manager) > _FIELD_MANAGER_MAX or not _is_valid_field_manager(manager):
             validate_field_manager(entry.manager, at.child("manager"))
-        if entry.subresource and names.exceeds_bytes(entry.subresource, _SUBRESOURCE_MAX):
+        if entry.subresource and names.exceeds_utf8_byte_limit(entry.subresource, _SUBRESOURCE_MAX):
             at.child("subresource").too_long(_SUBRESOURCE_MAX)
 
 
 @memoize(1024)
 def _is_valid_field_manager(manager: str) -> bool:
-    return manager.isprintable() and not names.exceeds_bytes(manager, _FIELD_MANAGER_MAX)
+    return manager.isprintable() and not names.exceeds_utf8_byte_limit(manager, _FIELD_MANAGER_MAX)
 
 
 def validate_field_manager(manager: str, field: Field) -> None:
-    if names.exceeds_bytes(manager, _FIELD_MANAGER_MAX):
+    if names.exceeds_utf8_byte_limit(manager, _FIELD_MANAGER_MAX):
         field.too_long(_FIELD_MANAGER_MAX)
     if manager.isprintable():
         return
@@ -254,6 +254,6 @@ def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID")
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))
     others = (name for name in meta.__struct_fields__ if name not in ("labels", "annotations"))
-    for at, value in field.iter_members(meta, *others):
+    for at, value in field.iter_attribute_paths_and_values(meta, *others):
         if value:
             (field.child(uid) if at.name == "uid" else at).forbidden("cannot be set")

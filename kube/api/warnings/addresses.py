@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv6Address, ip_network
 
-from kube.api.validation.checks import is_plain_ipv4, parse_ip
+from kube.api.validation.checks import is_canonical_ipv4, parse_ip
 from kube.api.validation_base.field import Field
 from kube.apimachinery.gofmt import quote
 from kube.base.cache import memoize
@@ -17,7 +17,7 @@ def _unmap_ipv4(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address
 
 def ip_warning(text: str) -> str:
     """Returns the warning for a non-canonical IP address, or an empty string."""
-    if is_plain_ipv4(text):
+    if is_canonical_ipv4(text):
         return ""
     address = parse_ip(text)
     if address is None:

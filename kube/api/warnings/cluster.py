@@ -12,7 +12,7 @@ from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_cidr
 from kube.api.warnings.common import DEPRECATED
 from kube.api.warnings.key_pair import key_pair_error
-from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
+from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks, use_check_on_create_and_update
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import compare_quantities
 
@@ -73,10 +73,10 @@ def _warn_about_resource_slice(obj: ResourceSlice, field: Field) -> None:
 
 
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    v1.Node: build_create_and_update_warnings(_warn_about_node),
+    v1.Node: use_check_on_create_and_update(_warn_about_node),
     v1.ResourceQuota: build_warning_checks(_warn_about_quota),
-    ResourceSlice: build_create_and_update_warnings(_warn_about_resource_slice),
-    RuntimeClass: build_create_and_update_warnings(_warn_about_runtime_class),
-    v1.Secret: build_create_and_update_warnings(_warn_about_secret),
+    ResourceSlice: use_check_on_create_and_update(_warn_about_resource_slice),
+    RuntimeClass: use_check_on_create_and_update(_warn_about_runtime_class),
+    v1.Secret: use_check_on_create_and_update(_warn_about_secret),
     v1.ServiceAccount: build_warning_checks(_warn_about_service_account, _warn_on_service_account_update),
 }

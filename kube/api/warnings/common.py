@@ -60,6 +60,6 @@ def warn_about_fractional_bytes(quantity: Quantity, field: Field) -> None:
 
 def warn_about_storage_size(resources: Any, field: Field) -> None:
     """Warns about fractional storage sizes in the ``resources`` of a PVC."""
-    for at, amounts in field.iter_members(resources, "requests", "limits"):
+    for at, amounts in field.iter_attribute_paths_and_values(resources, "requests", "limits"):
         if "storage" in amounts:
             warn_about_fractional_bytes(amounts["storage"], at.key("storage"))

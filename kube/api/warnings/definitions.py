@@ -9,7 +9,7 @@ from kube.api.helpers.reviews import REVIEWS
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition, JSONSchemaProps
 from kube.api.validation_base.field import Field
-from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
+from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks, use_check_on_create_and_update
 from kube.apimachinery.gofmt import quote
 
 _FORMATS: Final[Mapping[str, frozenset[str]]] = {
@@ -97,14 +97,14 @@ def _warn_about_webhooks(obj: Any, field: Field) -> None:
                         )
 
 
-_RESERVED_NAME_CHECKS: Final = build_create_and_update_warnings(_warn_about_reserved_name)
+_RESERVED_NAME_CHECKS: Final = use_check_on_create_and_update(_warn_about_reserved_name)
 
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
     CustomResourceDefinition: build_warning_checks(_warn_about_crd, _warn_about_crd_update),
     admission.MutatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
     admission.MutatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
-    admission.MutatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
+    admission.MutatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
     admission.ValidatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
     admission.ValidatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
-    admission.ValidatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
+    admission.ValidatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
 }

@@ -24,16 +24,16 @@ def key_pair_error(certificate: bytes, key: bytes) -> str:
                 "tls: failed to find certificate PEM data in certificate input, but did find a private key; "
                 "PEM inputs may have been switched"
             )
-        return _missing_block_error('"CERTIFICATE" PEM block', "certificate", kinds)
+        return _missing_pem_block_message('"CERTIFICATE" PEM block', "certificate", kinds)
     if not private:
         kinds = [kind for kind, _ in keys]
         if kinds == ["CERTIFICATE"]:
             return "tls: found a certificate rather than a key in the PEM for the private key"
-        return _missing_block_error('PEM block with type ending in "PRIVATE KEY"', "key", kinds)
+        return _missing_pem_block_message('PEM block with type ending in "PRIVATE KEY"', "key", kinds)
     return _key_mismatch_error(chain[0], private[0])
 
 
-def _missing_block_error(what: str, where: str, kinds: list[str]) -> str:
+def _missing_pem_block_message(what: str, where: str, kinds: list[str]) -> str:
     if not kinds:
         return f"tls: failed to find any PEM data in {where} input"
     return f"tls: failed to find {what} in {where} input after skipping PEM blocks of the following types: [{' '.join(kinds)}]"

@@ -34,7 +34,7 @@ def build_warning_checks(
     )
 
 
-def build_create_and_update_warnings(check: Callable[[Any, Field], None]) -> KindWarningChecks:
+def use_check_on_create_and_update(check: Callable[[Any, Field], None]) -> KindWarningChecks:
     """Builds ``KindWarningChecks`` that run the same check on create and on update."""
     return build_warning_checks(check, lambda new, _, field: check(new, field))
 

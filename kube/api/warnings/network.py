@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Endpoints, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_cidr, warn_about_ip
-from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
+from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks, use_check_on_create_and_update
 
 _TOPOLOGY_HINTS_ANNOTATION: Final = "service.kubernetes.io/topology-aware-hints"
 _ENDPOINTS_MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
@@ -74,7 +74,9 @@ def _warn_about_endpoints(obj: Endpoints, field: Field) -> None:
     if obj.metadata.labels.get(_ENDPOINTS_MANAGED_BY) == "endpoint-controller":
         return
     for subset_field, subset in field.child("subsets").iter_items(obj.subsets):
-        for list_field, addresses in subset_field.iter_members(subset, "addresses", "not_ready_addresses"):
+        for list_field, addresses in subset_field.iter_attribute_paths_and_values(
+            subset, "addresses", "not_ready_addresses"
+        ):
             for at, address in list_field.iter_items(addresses):
                 warn_about_ip(address.ip, at.child("ip"))
 
@@ -114,12 +116,12 @@ def _warn_about_peers(peers: Iterable[networking_v1.NetworkPolicyPeer], field: F
 
 
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    Endpoints: build_create_and_update_warnings(_warn_about_endpoints),
+    Endpoints: use_check_on_create_and_update(_warn_about_endpoints),
     EndpointSlice: build_warning_checks(
         _warn_about_new_endpoint_slice, lambda new, _, field: _warn_about_endpoint_slice(new, field)
     ),
     networking_v1.Ingress: build_warning_checks(_warn_about_ingress, status=_warn_about_load_balancer_status),
-    networking_v1.NetworkPolicy: build_create_and_update_warnings(_warn_about_network_policy),
+    networking_v1.NetworkPolicy: use_check_on_create_and_update(_warn_about_network_policy),
     Service: build_warning_checks(
         _collect_service_warnings,
         lambda new, _, field: _collect_service_warnings(new, field),

@@ -33,7 +33,7 @@ _WARNINGS_BY_ANNOTATION: Final = {
 _DEPRECATED_ANNOTATION_KEYS: Final = frozenset({*_WARNINGS_BY_ANNOTATION, SECCOMP_POD_ANNOTATION})
 
 
-def annotations_need_checking(annotations: Mapping[str, str]) -> bool:
+def annotations_may_cause_warnings(annotations: Mapping[str, str]) -> bool:
     """Returns whether any of the pod's annotations could cause a warning."""
     return not _DEPRECATED_ANNOTATION_KEYS.isdisjoint(annotations) or has_container_annotations(annotations)
 
@@ -50,7 +50,7 @@ def warn_about_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: 
     if spec.volumes:
         warn_about_volumes(spec.volumes, field.child("spec", "volumes"))
     if spec.host_aliases or spec.image_pull_secrets or spec.overhead:
-        _warn_about_list_fields(spec, field.child("spec"))
+        _warn_about_bad_list_entries(spec, field.child("spec"))
     warn_about_pod_containers(spec, meta.annotations, field, is_pod=is_pod)
     if spec.termination_grace_period_seconds is not None and spec.termination_grace_period_seconds < 0:
         at = field.child("spec", "terminationGracePeriodSeconds")
@@ -107,7 +107,7 @@ def _warn_about_annotations(spec: v1.PodSpec, annotations: Mapping[str, str], fi
         )
 
 
-def _warn_about_list_fields(spec: v1.PodSpec, field: Field) -> None:
+def _warn_about_bad_list_entries(spec: v1.PodSpec, field: Field) -> None:
     """Warns about empty secret names, fractional overhead, and duplicate list keys (which kubectl apply would
     merge).
     """
@@ -131,7 +131,9 @@ def _warn_about_duplicates(values: Iterable[str], name: str, field: Field) -> No
 
 
 def _warn_about_null_selectors(affinity: v1.Affinity, field: Field) -> None:
-    for pods_field, pods in field.iter_members(affinity, "pod_affinity", "pod_anti_affinity"):
+    for pods_field, pods in field.iter_attribute_paths_and_values(
+        affinity, "pod_affinity", "pod_anti_affinity"
+    ):
         if pods is None:
             continue
         at = pods_field.child("requiredDuringSchedulingIgnoredDuringExecution")

@@ -36,13 +36,15 @@ def warn_about_volumes(volumes: Sequence[v1.Volume], field: Field) -> None:
     for i, volume in enumerate(volumes):
         found: Sequence[str] = ()
         if volume.projected is not None:
-            found = _projected_warnings(volume.projected)
+            found = _cached_projected_volume_warnings(volume.projected)
         elif volume.config_map is not None:
-            found = _item_warnings(volume.config_map.items, "ConfigMap", volume.config_map.name)
+            found = _overlapping_item_path_warnings(
+                volume.config_map.items, "ConfigMap", volume.config_map.name
+            )
         elif volume.secret is not None:
-            found = _item_warnings(volume.secret.items, "Secret", volume.secret.secret_name)
+            found = _overlapping_item_path_warnings(volume.secret.items, "Secret", volume.secret.secret_name)
         elif volume.downward_api is not None:
-            found = _item_warnings(volume.downward_api.items, "DownwardAPI")
+            found = _overlapping_item_path_warnings(volume.downward_api.items, "DownwardAPI")
         elif volume.empty_dir is None and volume.host_path is None and volume.persistent_volume_claim is None:
             at = field.index(i)
             warn_about_removed_drivers(volume, at)
@@ -61,7 +63,7 @@ def warn_about_removed_drivers(source: v1.Volume | v1.PersistentVolumeSpec, fiel
             field.child(name).warn(text)
 
 
-def _item_warnings(
+def _overlapping_item_path_warnings(
     items: Sequence[v1.KeyToPath] | Sequence[v1.DownwardAPIVolumeFile], kind: str, name: str | None = None
 ) -> list[str]:
     if len(items) < 2:
@@ -75,17 +77,17 @@ def _item_warnings(
     ]
 
 
-def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
+def _cached_projected_volume_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
     """Returns the warnings for a projected volume. The result is cached, because nearly every pod has the
     same projected token volume.
     """
     try:
         return _known_projected_warnings(volume)
     except TypeError:  # the volume has a label selector, which is unhashable and so can't be cached
-        return _find_projected_warnings(volume)
+        return _find_projected_volume_warnings(volume)
 
 
-def _find_projected_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...]:
+def _find_projected_volume_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...]:
     empty = ["(Projected) has no sources provided" for source in volume.sources if source == _NO_SOURCE]
     files = (file for source in volume.sources for file in _list_projected_source_files(source))
     return (
@@ -97,7 +99,7 @@ def _find_projected_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...
     )
 
 
-_known_projected_warnings = memoize(256)(_find_projected_warnings)
+_known_projected_warnings = memoize(256)(_find_projected_volume_warnings)
 
 
 def _files_for_key_to_path_items(
@@ -157,7 +159,7 @@ def _find_overlapping_paths(files: Iterable[File]) -> Iterator[str]:
             overlapping += _iter_subtree_file_indexes(below)
         for index in sorted(overlapping):
             other, origin = seen[index]
-            yield f"{_format_file(path, source)} with {_format_file(other, origin)}"
+            yield f"{_format_path_with_source(path, source)} with {_format_path_with_source(other, origin)}"
         place.files.append(len(seen))
         seen.append((path, source))
 
@@ -179,5 +181,5 @@ def _iter_subtree_file_indexes(folder: _PathNode) -> Iterator[int]:
         waiting += found.parts.values()
 
 
-def _format_file(path: str, source: str) -> str:
+def _format_path_with_source(path: str, source: str) -> str:
     return f"{quote(path)} ({source})" if source else quote(path)

@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import Pod, PodSpec
 from kube.api.validation_base.field import Field, passes_validation
 from kube.api.warnings.addresses import ip_warning, warn_about_ip
 from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks
-from kube.api.warnings.pod_spec import annotations_need_checking, warn_about_pod
+from kube.api.warnings.pod_spec import annotations_may_cause_warnings, warn_about_pod
 from kube.apimachinery import names
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.cache import memoize_recent_calls
@@ -29,7 +29,7 @@ def _warn_about_new_pod(pod: Pod, field: Field) -> None:
     spec, annotations = pod.spec, pod.metadata.annotations
     if (
         spec.node_name
-        or (annotations and annotations_need_checking(annotations))
+        or (annotations and annotations_may_cause_warnings(annotations))
         or not _spec_has_no_warnings(spec)
     ):
         warn_about_pod(spec, pod.metadata, field)
@@ -49,7 +49,9 @@ def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
     addresses = [each.ip for each in status.pod_ips] + [each.ip for each in status.host_ips]
     if not any(map(ip_warning, addresses)):
         return
-    for list_field, given in field.child("status").iter_members(status, "pod_ips", "host_ips"):
+    for list_field, given in field.child("status").iter_attribute_paths_and_values(
+        status, "pod_ips", "host_ips"
+    ):
         for at, address in list_field.iter_items(given):
             warn_about_ip(address.ip, at.child("ip"))
 

@@ -14,7 +14,7 @@ from kube.api.warnings.common import (
     warn_about_node_selector_term,
     warn_about_storage_size,
 )
-from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
+from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks, use_check_on_create_and_update
 from kube.api.warnings.pod_volumes import warn_about_removed_drivers
 
 _DEPRECATED_CLASS_ANNOTATION: Final = (
@@ -93,8 +93,8 @@ def _warn_about_csi_driver_update(new: CSIDriver, old: CSIDriver, field: Field) 
 
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
     CSIDriver: build_warning_checks(_warn_about_csi_driver, _warn_about_csi_driver_update),
-    CSIStorageCapacity: build_create_and_update_warnings(_warn_about_storage_capacity),
-    PersistentVolume: build_create_and_update_warnings(_warn_about_persistent_volume),
-    PersistentVolumeClaim: build_create_and_update_warnings(_warn_about_pvc),
-    StorageClass: build_create_and_update_warnings(_warn_about_storage_class),
+    CSIStorageCapacity: use_check_on_create_and_update(_warn_about_storage_capacity),
+    PersistentVolume: use_check_on_create_and_update(_warn_about_persistent_volume),
+    PersistentVolumeClaim: use_check_on_create_and_update(_warn_about_pvc),
+    StorageClass: use_check_on_create_and_update(_warn_about_storage_class),
 }

@@ -69,7 +69,7 @@ def too_many_values_error() -> ApiError:
     return request_entity_too_large(f"limit is {MAX_VALUES} fields and list items")
 
 
-def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
+def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
     """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through
     ``offload``.
 
@@ -77,7 +77,7 @@ def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: byt
     because of defaulting, it can still be updated as long as it doesn't grow.
     """
     if len(data) > COUNT_THRESHOLD_BYTES:
-        _enforce_count_limits(data, stored, max_objects)
+        _enforce_count_limits(data, stored, max_nested_json_objects)
     if _count_brackets_deeper_than(data, MAX_DEPTH) and _count_too_deep_brackets(
         data
     ) > _count_too_deep_brackets(stored):
@@ -88,15 +88,15 @@ def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: byt
         _reject_overflowing_integers(data, stored)
 
 
-def enforce_limits_after_patch(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
+def enforce_limits_after_patch(new: bytes, old: bytes, max_nested_json_objects: int = MAX_OBJECTS) -> None:
     """Checks the content limits on the result of a patch. The check is skipped if the object did not grow and
     is no larger than ``COUNT_THRESHOLD_BYTES``.
     """
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
-        enforce_body_limits(new, max_objects, old)
+        enforce_body_limits(new, max_nested_json_objects, old)
 
 
-def max_value_count(stored: bytes) -> int:
+def max_json_values_for_update(stored: bytes) -> int:
     """Returns the maximum number of values allowed in an update of the object ``stored``. Conversions to JSON
     stop when they exceed this number.
     """
@@ -143,35 +143,42 @@ class _JsonElementCounts(NamedTuple):
         return max(managed, len(self.names) - managed)
 
 
-def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
+def _enforce_count_limits(data: bytes, stored: bytes, max_nested_json_objects: int) -> None:
     if len(data) > MAX_BYTES:
         raise request_entity_too_large(f"limit is {MAX_BYTES}")
     charge_loop_work_budget(len(data))
     if (
         data.count(b":") <= MAX_FIELD_NAMES
-        and data.count(b"{") <= max_objects
+        and data.count(b"{") <= max_nested_json_objects
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
     # The (objects, field names) limits for the object's content, its metadata and its managed fields. Managed
     # fields get higher limits, because they have a JSON object for every field and list item.
-    limits = ((max_objects, MAX_FIELD_NAMES), (max_objects, MAX_FIELD_NAMES), (MAX_VALUES, MAX_VALUES))
+    limits = (
+        (max_nested_json_objects, MAX_FIELD_NAMES),
+        (max_nested_json_objects, MAX_FIELD_NAMES),
+        (MAX_VALUES, MAX_VALUES),
+    )
     for new, old, (objects, names) in zip(
-        _count_content_per_section(data), _count_content_per_section(stored), limits, strict=True
+        _count_body_and_metadata_elements(data),
+        _count_body_and_metadata_elements(stored),
+        limits,
+        strict=True,
     ):
         if new.values > max(MAX_VALUES, old.values):
             raise too_many_values_error()
         if new.objects > max(objects, old.objects):
             raise request_entity_too_large(f"limit is {objects} JSON objects")
         if new.distinct_field_name_count > max(names, old.distinct_field_name_count):
-            raise _too_many_names_error(names)
+            raise _too_many_field_names_error(names)
 
 
-def _too_many_names_error(limit: int) -> ApiError:
+def _too_many_field_names_error(limit: int) -> ApiError:
     return request_entity_too_large(f"limit is {limit} distinct field names")
 
 
-def _count_content_per_section(
+def _count_body_and_metadata_elements(
     data: bytes,
 ) -> tuple[_JsonElementCounts, _JsonElementCounts, _JsonElementCounts]:
     """Returns separate counts for the non-metadata fields, the metadata without managed fields, and the
@@ -196,7 +203,7 @@ def _count_json_elements(data: bytes) -> _JsonElementCounts:
         behind = (*between[1:], rest[:1])
         names.update(name for name, after in zip(strings, behind, strict=False) if after.lstrip()[:1] == b":")
         if len(names) > _MAX_STORABLE_FIELD_NAMES:
-            raise _too_many_names_error(MAX_FIELD_NAMES)
+            raise _too_many_field_names_error(MAX_FIELD_NAMES)
     return _JsonElementCounts(values, objects, names)
 
 

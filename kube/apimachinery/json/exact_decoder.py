@@ -10,21 +10,21 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.shapes import shape_for_type
+from kube.apimachinery.json.shapes import go_decoder_for_type
 from kube.apimachinery.json.text import JsonObjectPairs, json_type_name
 from kube.apimachinery.json.walk import BadValueError, DecodeContext
 
 
-def normalize_body(kind: type, data: bytes, walk: DecodeContext) -> Any:
+def parse_body_with_go_rules(kind: type, data: bytes, walk: DecodeContext) -> Any:
     """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or BadValueError."""
-    tree = jsontext.parse_exact(data)
-    return shape_for_type(kind).normalize(JsonObjectPairs() if tree is None else tree, walk)
+    tree = jsontext.parse_json_losslessly(data)
+    return go_decoder_for_type(kind).normalize(JsonObjectPairs() if tree is None else tree, walk)
 
 
 def find_duplicate_fields(data: bytes) -> tuple[str, ...]:
     """Returns a message for each duplicate field in an untyped body. Raises JsonSyntaxError."""
     walk = DecodeContext()
-    _report_duplicate_keys(jsontext.parse_exact(data), walk)
+    _report_duplicate_keys(jsontext.parse_json_losslessly(data), walk)
     return tuple(walk.problems)
 
 
@@ -48,7 +48,7 @@ def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
 
 def peek_type_meta(data: bytes) -> tuple[str, str]:
     """Returns the apiVersion and kind of a body. Raises JsonSyntaxError or BadValueError."""
-    tree = jsontext.parse_exact(data)
+    tree = jsontext.parse_json_losslessly(data)
     if not isinstance(tree, JsonObjectPairs):
         raise DecodeContext().type_mismatch_error(tree, _GO_TYPE_META)
     return _get_optional_string(dict(tree), "apiVersion"), _get_optional_string(dict(tree), "kind")

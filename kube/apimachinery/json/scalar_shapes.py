@@ -14,9 +14,9 @@ from kube.apimachinery.json.text import (
     is_int64,
     json_type_name,
     reject_overflowing_numbers,
-    to_plain_tree,
+    to_plain_dicts_and_numbers,
 )
-from kube.apimachinery.json.walk import BadValueError, DecodeContext, GoDecodeShape, to_int64_or_float
+from kube.apimachinery.json.walk import BadValueError, DecodeContext, GoTypeDecoder, to_int64_or_float
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero_time
 
@@ -24,16 +24,16 @@ EXPLICIT_ZERO_TIME_MARKER: Final = ""
 """Stands for an explicit zero time during decoding, so that it is not confused with an absent time."""
 
 
-class AnyShape(GoDecodeShape):
+class GoAnyDecoder(GoTypeDecoder):
     """Go's decoding rules for free-form types such as RawExtension and JSON, which accept any value."""
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not walk.cuts_numbers:
             reject_overflowing_numbers(value)
-        return to_plain_tree(value, verbatim=True)
+        return to_plain_dicts_and_numbers(value, verbatim=True)
 
 
-class StringShape(GoDecodeShape):
+class GoStringDecoder(GoTypeDecoder):
     go = "string"
 
     def zero_value(self) -> Any:
@@ -45,7 +45,7 @@ class StringShape(GoDecodeShape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class BoolShape(GoDecodeShape):
+class GoBoolDecoder(GoTypeDecoder):
     go = "bool"
 
     def zero_value(self) -> Any:
@@ -57,7 +57,7 @@ class BoolShape(GoDecodeShape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class IntShape(GoDecodeShape):
+class GoIntDecoder(GoTypeDecoder):
     def __init__(self, bits: int) -> None:
         self.go = f"int{bits}"
         self._limit = 1 << (bits - 1)
@@ -71,10 +71,10 @@ class IntShape(GoDecodeShape):
         if walk.converts and json_type_name(value) == "number":
             number = to_int64_or_float(value)
             if float(number).is_integer():
-                return self._wrap_overflow(int(number))
+                return self._wrap_around_on_overflow(int(number))
         raise walk.type_mismatch_error(value, self.go, literal=True)
 
-    def _wrap_overflow(self, whole: int) -> int:
+    def _wrap_around_on_overflow(self, whole: int) -> int:
         """Wraps an integer around to this field's bit width, as Go does on amd64. A value outside int64 is
         first replaced by the minimum int64.
         """
@@ -85,7 +85,7 @@ class IntShape(GoDecodeShape):
         return kind == "number"
 
 
-class FloatShape(GoDecodeShape):
+class GoFloatDecoder(GoTypeDecoder):
     go = "float64"
 
     def zero_value(self) -> Any:
@@ -97,7 +97,7 @@ class FloatShape(GoDecodeShape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class BytesShape(GoDecodeShape):
+class GoBytesDecoder(GoTypeDecoder):
     go = "[]uint8"
 
     def zero_value(self) -> Any:
@@ -130,18 +130,18 @@ def _base64_error_offset(text: str) -> int:
     return end + len(padding) if padding in ("=", "==") else end + 1
 
 
-class QuantityShape(GoDecodeShape):
+class GoQuantityDecoder(GoTypeDecoder):
     go = "resource.Quantity"
 
     def zero_value(self) -> Any:
         return "0"
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:  # noqa: ARG002  # required by the base class
-        value = to_plain_tree(value)
+        value = to_plain_dicts_and_numbers(value)
         return _parse_scalar(Quantity, value if isinstance(value, str | int | float) else "{}")
 
 
-class TimeShape(GoDecodeShape):
+class GoTimeDecoder(GoTypeDecoder):
     """Go's decoding rules for Time, MicroTime and Duration values."""
 
     def __init__(self, kind: type[str], *, keeps_zero: bool = False) -> None:
@@ -161,8 +161,8 @@ class TimeShape(GoDecodeShape):
             )
         raise walk.type_mismatch_error(value, "string")
 
-    def with_zero_preserved(self) -> TimeShape:
-        return TimeShape(self._kind, keeps_zero=True)
+    def copy_preserving_zero_time(self) -> GoTimeDecoder:
+        return GoTimeDecoder(self._kind, keeps_zero=True)
 
 
 def _parse_scalar(kind: type[str], value: Any) -> str:
@@ -172,7 +172,7 @@ def _parse_scalar(kind: type[str], value: Any) -> str:
         raise BadValueError(str(error)) from None
 
 
-class IntOrStringShape(GoDecodeShape):
+class GoIntOrStringDecoder(GoTypeDecoder):
     go = "intstr.IntOrString"
 
     def zero_value(self) -> Any:

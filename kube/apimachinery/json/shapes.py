@@ -1,6 +1,6 @@
 """Describes API types as Go's JSON decoder sees them, for bodies that msgspec rejects.
 
-``GoDecodeShape.normalize`` converts a tree from ``text.parse_exact`` into one that msgspec accepts. It drops
+``GoTypeDecoder.normalize`` converts a tree from ``text.parse_json_losslessly`` into one that msgspec accepts. It drops
 and reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so speed is
 not a concern.
 
@@ -18,20 +18,20 @@ import msgspec
 
 from kube.apimachinery.json import scalar_shapes
 from kube.apimachinery.json.text import JsonObjectPairs, json_type_name
-from kube.apimachinery.json.walk import DecodeContext, GoDecodeShape
+from kube.apimachinery.json.walk import DecodeContext, GoTypeDecoder
 from kube.apimachinery.meta.struct import IntOrString
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, MicroTime, Time
 
 
-class UnionShape(GoDecodeShape):
+class GoUnionDecoder(GoTypeDecoder):
     """Go's decoding rules for a union type. The value's JSON type selects the member.
 
     Unknown and duplicate fields inside a union are not reported, because Go decodes unions with custom code
     that ignores them.
     """
 
-    def __init__(self, members: tuple[GoDecodeShape, ...]) -> None:
+    def __init__(self, members: tuple[GoTypeDecoder, ...]) -> None:
         self._members = members
         self.go = members[0].go
 
@@ -44,8 +44,8 @@ class UnionShape(GoDecodeShape):
         return cleaned
 
 
-class ListShape(GoDecodeShape):
-    def __init__(self, item: GoDecodeShape) -> None:
+class GoListDecoder(GoTypeDecoder):
+    def __init__(self, item: GoTypeDecoder) -> None:
         self._item = item
         self.go = f"[]{item.go}"
 
@@ -65,8 +65,8 @@ class ListShape(GoDecodeShape):
         return kind == "array"
 
 
-class MapShape(GoDecodeShape):
-    def __init__(self, item: GoDecodeShape) -> None:
+class GoMapDecoder(GoTypeDecoder):
+    def __init__(self, item: GoTypeDecoder) -> None:
         self._item = item
         self.go = f"map[string]{item.go}"
 
@@ -88,20 +88,20 @@ class MapShape(GoDecodeShape):
         return kind == "object"
 
 
-class StructShape(GoDecodeShape):
+class GoStructDecoder(GoTypeDecoder):
     """Go's decoding rules for a Struct. Its fields are resolved on first use, because types can refer to each other."""
 
     def __init__(self, kind: type[msgspec.Struct]) -> None:
         self._struct = kind
-        self._fields: dict[str, GoDecodeShape] | None = None
+        self._fields: dict[str, GoTypeDecoder] | None = None
         version = kind.__module__.rpartition(".")[2].rpartition("_")[2]
         self.go = f"{version}.{kind.__name__}"
 
     @property
-    def fields(self) -> dict[str, GoDecodeShape]:
+    def fields(self) -> dict[str, GoTypeDecoder]:
         if self._fields is None:
             self._fields = {
-                field.encode_name: _shape_of_field(self._struct, field)
+                field.encode_name: _go_decoder_for_field(self._struct, field)
                 for field in msgspec.structs.fields(self._struct)
             }
         return self._fields
@@ -130,47 +130,47 @@ class StructShape(GoDecodeShape):
         return kind == "object"
 
 
-_INT32: Final = scalar_shapes.IntShape(32)
-_SCALARS: Final[dict[Any, GoDecodeShape]] = {
-    str: scalar_shapes.StringShape(),
-    bool: scalar_shapes.BoolShape(),
-    int: scalar_shapes.IntShape(64),
-    float: scalar_shapes.FloatShape(),
-    bytes: scalar_shapes.BytesShape(),
-    Any: scalar_shapes.AnyShape(),
-    msgspec.Raw: scalar_shapes.AnyShape(),
-    Quantity: scalar_shapes.QuantityShape(),
-    Time: scalar_shapes.TimeShape(Time),
-    MicroTime: scalar_shapes.TimeShape(MicroTime),
-    Duration: scalar_shapes.TimeShape(Duration),
-    IntOrString: scalar_shapes.IntOrStringShape(),
+_INT32: Final = scalar_shapes.GoIntDecoder(32)
+_SCALARS: Final[dict[Any, GoTypeDecoder]] = {
+    str: scalar_shapes.GoStringDecoder(),
+    bool: scalar_shapes.GoBoolDecoder(),
+    int: scalar_shapes.GoIntDecoder(64),
+    float: scalar_shapes.GoFloatDecoder(),
+    bytes: scalar_shapes.GoBytesDecoder(),
+    Any: scalar_shapes.GoAnyDecoder(),
+    msgspec.Raw: scalar_shapes.GoAnyDecoder(),
+    Quantity: scalar_shapes.GoQuantityDecoder(),
+    Time: scalar_shapes.GoTimeDecoder(Time),
+    MicroTime: scalar_shapes.GoTimeDecoder(MicroTime),
+    Duration: scalar_shapes.GoTimeDecoder(Duration),
+    IntOrString: scalar_shapes.GoIntOrStringDecoder(),
 }
 
 
 @cache
-def shape_for_type(annotation: Any) -> GoDecodeShape:
+def go_decoder_for_type(annotation: Any) -> GoTypeDecoder:
     if (scalar := _SCALARS.get(annotation)) is not None:
         return scalar
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
-        return StructShape(annotation)
+        return GoStructDecoder(annotation)
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
-        return _int_shape(annotation) if arguments[0] is int else shape_for_type(arguments[0])
+        return _go_decoder_for_int(annotation) if arguments[0] is int else go_decoder_for_type(arguments[0])
     if origin in (Union, UnionType):
-        return _union_shape(tuple(member for member in arguments if member is not NoneType))
+        return _go_decoder_for_union(tuple(member for member in arguments if member is not NoneType))
     if origin in (tuple, list):
-        return ListShape(shape_for_type(arguments[0]))
+        return GoListDecoder(go_decoder_for_type(arguments[0]))
     if isinstance(origin, type) and issubclass(origin, Mapping):
-        return MapShape(shape_for_type(arguments[1]))
+        return GoMapDecoder(go_decoder_for_type(arguments[1]))
     raise TypeError(f"no JSON shape for {annotation!r}")
 
 
-def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldInfo) -> GoDecodeShape:
-    shape = shape_for_type(field.type)
-    if isinstance(shape, scalar_shapes.TimeShape) and field.name != "creation_timestamp":
+def _go_decoder_for_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldInfo) -> GoTypeDecoder:
+    shape = go_decoder_for_type(field.type)
+    if isinstance(shape, scalar_shapes.GoTimeDecoder) and field.name != "creation_timestamp":
         is_pointer = field.default is None
         if is_pointer or struct.__name__ in _TYPES_KEEPING_ZERO_TIME:
-            return shape.with_zero_preserved()
+            return shape.copy_preserving_zero_time()
     return shape
 
 
@@ -180,14 +180,14 @@ absent time.
 """
 
 
-def _int_shape(annotation: Any) -> GoDecodeShape:
+def _go_decoder_for_int(annotation: Any) -> GoTypeDecoder:
     bounds = [meta.le for meta in annotation.__metadata__ if isinstance(meta, msgspec.Meta)]
     return _INT32 if bounds == [2**31 - 1] else _SCALARS[int]
 
 
-def _union_shape(members: tuple[Any, ...]) -> GoDecodeShape:
+def _go_decoder_for_union(members: tuple[Any, ...]) -> GoTypeDecoder:
     if len(members) == 1:
-        return shape_for_type(members[0])
+        return go_decoder_for_type(members[0])
     if members == get_args(IntOrString):
         return _SCALARS[IntOrString]
-    return UnionShape(tuple(map(shape_for_type, members)))
+    return GoUnionDecoder(tuple(map(go_decoder_for_type, members)))

@@ -53,13 +53,13 @@ def _to_raw_number(text: str) -> Number:
     return Number(text.encode())
 
 
-def _to_checked_raw_number(text: str) -> Number:
+def _to_raw_number_in_float64_range(text: str) -> Number:
     require_float64_range(text)
     return _to_raw_number(text)
 
 
 _TREE_DECODER: Final = msgspec.json.Decoder(float_hook=_parse_float)
-_VERBATIM_NUMBER_DECODER: Final = msgspec.json.Decoder(float_hook=_to_checked_raw_number)
+_VERBATIM_NUMBER_DECODER: Final = msgspec.json.Decoder(float_hook=_to_raw_number_in_float64_range)
 _UNTYPED_DECODER: Final = msgspec.json.Decoder()
 _ENCODE: Final = msgspec.json.Encoder().encode
 MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
@@ -78,10 +78,10 @@ def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -
     except RecursionError:
         raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
     except (msgspec.DecodeError, ValueError):
-        exact = parse_exact(data)
+        exact = parse_json_losslessly(data)
     if in_range:
         reject_overflowing_numbers(exact)
-    return to_plain_tree(exact, verbatim=verbatim)
+    return to_plain_dicts_and_numbers(exact, verbatim=verbatim)
 
 
 def to_single_line(data: bytes) -> bytes:
@@ -91,7 +91,7 @@ def to_single_line(data: bytes) -> bytes:
     return msgspec.json.format(data, indent=-1) if b"\n" in data else data
 
 
-def parse_exact(data: bytes) -> JsonTree:
+def parse_json_losslessly(data: bytes) -> JsonTree:
     """Parses JSON using ``JsonObjectPairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
     text = data.decode("utf-8", "replace")
     try:
@@ -106,21 +106,21 @@ def parse_exact(data: bytes) -> JsonTree:
         return _EXACT_DECODER.decode(_LONE_SURROGATE.sub(_replace_lone_surrogate, text))
 
 
-def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
-    """Converts a tree from ``parse_exact`` to plain dicts and numbers. If ``verbatim`` is true, ``Number``
+def to_plain_dicts_and_numbers(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
+    """Converts a tree from ``parse_json_losslessly`` to plain dicts and numbers. If ``verbatim`` is true, ``Number``
     values are not converted.
     """
     if isinstance(tree, JsonObjectPairs):
-        return {key: to_plain_tree(value, verbatim=verbatim) for key, value in tree}
+        return {key: to_plain_dicts_and_numbers(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
-        return [to_plain_tree(value, verbatim=verbatim) for value in tree]
+        return [to_plain_dicts_and_numbers(value, verbatim=verbatim) for value in tree]
     if isinstance(tree, Number) and not verbatim and math.isfinite(float(bytes(tree))):
         return _parse_float(bytes(tree).decode())
     return tree
 
 
 def reject_overflowing_numbers(tree: JsonTree) -> None:
-    """Raises JsonSyntaxError if a tree from ``parse_exact`` has a number that overflows float64."""
+    """Raises JsonSyntaxError if a tree from ``parse_json_losslessly`` has a number that overflows float64."""
     waiting = [tree]
     while waiting:
         value = waiting.pop()
@@ -190,7 +190,7 @@ def _object_pairs_hook(items: list[tuple[str, Any]]) -> JsonObjectPairs:
     return JsonObjectPairs(items)
 
 
-class _ExactDecoder(json.JSONDecoder):
+class _LosslessJsonDecoder(json.JSONDecoder):
     def __init__(self) -> None:
         super().__init__(
             object_pairs_hook=_object_pairs_hook,
@@ -200,7 +200,7 @@ class _ExactDecoder(json.JSONDecoder):
         )
 
 
-_EXACT_DECODER: Final = _ExactDecoder()
+_EXACT_DECODER: Final = _LosslessJsonDecoder()
 
 _LONE_SURROGATE: Final = re.compile(
     r"(\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2})|\\u[dD][89a-fA-F][0-9a-fA-F]{2}"

@@ -52,7 +52,7 @@ _GO_TYPES: Final = {"array": "slice", "number": "int64", "object": "map"}
 """Maps JSON types to the Go types used for untyped decoding, where the names differ."""
 
 
-class GoDecodeShape(ABC):
+class GoTypeDecoder(ABC):
     """Describes how Go decodes a type: its Go name, its zero value, and which JSON values it accepts."""
 
     go: str = "interface {}"
@@ -96,20 +96,20 @@ class DecodeContext:
             self.problems[f"{what} field {quote(path)}"] = None
 
     def normalize_field(
-        self, struct: type[msgspec.Struct], name: str, shape: GoDecodeShape, value: Any
+        self, struct: type[msgspec.Struct], name: str, shape: GoTypeDecoder, value: Any
     ) -> Any:
         self._fields.append((struct, name))
         cleaned = self.normalize_map_value(name, shape, value)
         self._fields.pop()
         return cleaned
 
-    def normalize_map_value(self, key: str, shape: GoDecodeShape, value: Any) -> Any:
+    def normalize_map_value(self, key: str, shape: GoTypeDecoder, value: Any) -> Any:
         return self._normalize_at(f".{key}", shape, value)
 
-    def normalize_list_item(self, index: int, shape: GoDecodeShape, value: Any) -> Any:
+    def normalize_list_item(self, index: int, shape: GoTypeDecoder, value: Any) -> Any:
         return self._normalize_at(f"[{index}]", shape, value)
 
-    def _normalize_at(self, segment: str, shape: GoDecodeShape, value: Any) -> Any:
+    def _normalize_at(self, segment: str, shape: GoTypeDecoder, value: Any) -> Any:
         self.path.append(segment)
         cleaned = shape.normalize(value, self)
         self.path.pop()

@@ -26,7 +26,7 @@ class FieldSetComparison(msgspec.Struct, frozen=True):
 
 
 def compare_objects(node: SchemaNode, old: JsonTree, new: JsonTree) -> FieldSetComparison:
-    """Compares two valid trees of a type. Raises ElementError."""
+    """Compares two valid trees of a type. Raises InvalidListItemError."""
     walk = _CompareWalker()
     walk.visit(node, old, new, ())
     return FieldSetComparison(
@@ -154,7 +154,7 @@ def _collect_all_paths(node: SchemaNode, value: JsonTree, path: Path, found: lis
 def applied_field_set(node: SchemaNode, tree: JsonTree) -> FieldSet:
     """Returns the fields that an applied configuration sets: its leaves, map keys and list items.
 
-    Raises ElementError.
+    Raises InvalidListItemError.
     """
     found: list[Path] = []
     _collect_applied_field_paths(node, tree, (), found)

@@ -10,7 +10,7 @@ from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
 from kube.base.cost import sort_in_chunks
 
 
-def apply_conflict_error(conflicts: Sequence[Conflict]) -> ApiError:
+def build_apply_conflict_error(conflicts: Sequence[Conflict]) -> ApiError:
     """Returns a 409 error with a cause for each conflicting field."""
     ordered = sort_in_chunks(
         conflicts, lambda each: (_manager_sort_key(each.manager), path_sort_key(each.path))

@@ -22,17 +22,17 @@ ABSENT: Final = AbsentSentinel()
 """A sentinel for a missing value, as opposed to null."""
 
 
-class ElementError(ValueError):
+class InvalidListItemError(ValueError):
     """Raised for an item that is not valid in an associative list."""
 
 
 def list_item_path_element(kind: ListSchema, item: JsonTree) -> str:
-    """Returns the path element that identifies an item of an associative list. Raises ElementError."""
+    """Returns the path element that identifies an item of an associative list. Raises InvalidListItemError."""
     if kind.relation == "set":
-        return _set_item_path_element(item)
+        return _path_element_for_set_item(item)
     if not isinstance(item, dict):
         why = "a null element" if item is None else "non-map elements"
-        raise ElementError(f"associative list with keys may not have {why}")
+        raise InvalidListItemError(f"associative list with keys may not have {why}")
     values: dict[str, Any] = {}
     for name, default in kind.keys:
         value = item.get(name, default)
@@ -40,20 +40,20 @@ def list_item_path_element(kind: ListSchema, item: JsonTree) -> str:
             values[name] = value
     if not values:
         names = " ".join(f'"{name}"' for name, _ in kind.keys)
-        raise ElementError(
+        raise InvalidListItemError(
             f"associative list with keys has an element that omits all key fields [{names}]"
             " (and doesn't have default values for any key fields)"
         )
     return encode_list_key_path_element(values)
 
 
-def _set_item_path_element(item: JsonTree) -> str:
+def _path_element_for_set_item(item: JsonTree) -> str:
     if isinstance(item, dict):
-        raise ElementError("associative list without keys has an element that's a map type")
+        raise InvalidListItemError("associative list without keys has an element that's a map type")
     if isinstance(item, list):
-        raise ElementError("not supported: associative list with lists as elements")
+        raise InvalidListItemError("not supported: associative list with lists as elements")
     if item is None:
-        raise ElementError("associative list without keys has an element that's an explicit null")
+        raise InvalidListItemError("associative list without keys has an element that's an explicit null")
     return path_element_for_set_value(item)
 
 

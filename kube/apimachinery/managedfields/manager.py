@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.conflicts import apply_conflict_error
+from kube.apimachinery.managedfields.conflicts import build_apply_conflict_error
 from kube.apimachinery.managedfields.fieldsets import FieldSet, decode_fields_v1, encode_fields_v1
 from kube.apimachinery.managedfields.last_applied import client_side_applied_fields, with_last_applied
 from kube.apimachinery.managedfields.updater import (
@@ -154,7 +154,9 @@ class FieldManager:
         self._version = api_version
         self._subresource = subresource
 
-    def try_fast_update(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
+    def try_update_timestamp_only(
+        self, entries: Entries, changed: FieldSet, manager: str, now: Time
+    ) -> Entries | None:
         """If the manager is the only owner of all changed fields, returns the entries with its timestamp
         updated. Otherwise returns None.
 
@@ -217,7 +219,7 @@ class FieldManager:
         if not state.owners:
             state = self.update(state, lambda _: (zero, live), _BEFORE_FIRST_APPLY, now)
         try:
-            return self._apply_config_to_owner_state(state, live, config, manager, now=now, force=force)
+            return self._merge_config_and_update_owners(state, live, config, manager, now=now, force=force)
         except ConflictsError as error:
             conflicts = error.conflicts
         if manager == _KUBECTL:
@@ -225,12 +227,12 @@ class FieldManager:
             if allowed is not None:
                 conflicts = tuple(each for each in conflicts if each.path not in allowed)
                 if not conflicts:
-                    return self._apply_config_to_owner_state(
+                    return self._merge_config_and_update_owners(
                         state, live, config, manager, now=now, force=True
                     )
-        raise apply_conflict_error(conflicts)
+        raise build_apply_conflict_error(conflicts)
 
-    def _apply_config_to_owner_state(
+    def _merge_config_and_update_owners(
         self,
         state: ManagedFieldsState,
         live: JsonTree,

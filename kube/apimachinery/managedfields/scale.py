@@ -20,7 +20,7 @@ Paths = Mapping[str, Path]
 """Maps each API version that has a scale subresource to the path of its replicas field."""
 
 
-def to_scale_entries(entries: Entries, paths: Paths) -> Entries:
+def managed_fields_for_scale(entries: Entries, paths: Paths) -> Entries:
     """Returns the managedFields for the object's Scale. Raises ManagedFieldsError."""
     state, found = ManagedFieldsState(entries), ManagedFieldsState()
     for manager, owned in state.owners.items():
@@ -30,7 +30,9 @@ def to_scale_entries(entries: Entries, paths: Paths) -> Entries:
     return found.to_entries()
 
 
-def to_parent_entries(entries: Entries, scale: Entries, api_version: str, paths: Paths) -> Entries:
+def managed_fields_after_scale_write(
+    entries: Entries, scale: Entries, api_version: str, paths: Paths
+) -> Entries:
     """Returns the object's managedFields after its Scale was written in ``api_version``. Raises
     ManagedFieldsError.
 

@@ -46,7 +46,7 @@ _CACHE_SIZE: Final = 1024
 _Key = tuple[str | bytes | int, ...]
 
 
-class _EntryTemplate(NamedTuple):
+class _ManagedFieldsEntryTemplate(NamedTuple):
     """A cached template from which one managedFields entry is built after an update."""
 
     same_as: int
@@ -64,7 +64,7 @@ class ManagedFieldsUpdateCache:
     """Caches managedFields changes for one resource or subresource."""
 
     def __init__(self) -> None:
-        self._known: LruCache[_Key, tuple[_EntryTemplate, ...]] = LruCache(_CACHE_SIZE)
+        self._known: LruCache[_Key, tuple[_ManagedFieldsEntryTemplate, ...]] = LruCache(_CACHE_SIZE)
 
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
@@ -107,7 +107,7 @@ def _managed_fields_entry_key(entry: ManagedFieldsEntry) -> str:
 
 def _to_managed_fields_template(
     entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]
-) -> _EntryTemplate:
+) -> _ManagedFieldsEntryTemplate:
     same_as = next((place for place, each in enumerate(held) if each is entry), -1)
     time_of = -1
     if entry.time != _TIME_PLACEHOLDER:
@@ -122,11 +122,11 @@ def _to_managed_fields_template(
         fields += _LIST_KEY_VALUE_SEPARATOR, texts.index(own) if own in texts else own, piece
     # Copy the `Raw`, which would otherwise keep the whole decoded document alive.
     entry = replace(entry, fields_v1=entry.fields_v1.copy())
-    return _EntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())
+    return _ManagedFieldsEntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())
 
 
 def _instantiate_managed_fields_entry(
-    outcome: _EntryTemplate, held: Entries, texts: list[bytes], now: Time
+    outcome: _ManagedFieldsEntryTemplate, held: Entries, texts: list[bytes], now: Time
 ) -> ManagedFieldsEntry:
     if outcome.same_as >= 0:
         return held[outcome.same_as]

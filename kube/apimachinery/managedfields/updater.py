@@ -275,11 +275,11 @@ def add_parent_fields(node: SchemaNode, fields: FieldSet) -> FieldSet:
 def reconcile_field_set(node: SchemaNode, fields: FieldSet) -> FieldSet:
     """Adapts a field set to a schema in which some maps or lists may have become atomic."""
     charge_loop_work_budget(COST_PER_ITEM * len(fields))
-    found = frozenset([_truncate_at_atomic(node, path) for path in fields])
+    found = frozenset([_truncate_path_at_atomic_field(node, path) for path in fields])
     return fields if found == fields else found
 
 
-def _truncate_at_atomic(node: SchemaNode, path: Path) -> Path:
+def _truncate_path_at_atomic_field(node: SchemaNode, path: Path) -> Path:
     """Truncates the path at the first atomic map or list."""
     at: SchemaNode | None = node
     for depth, element in enumerate(path):

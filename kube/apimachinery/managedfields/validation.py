@@ -9,7 +9,7 @@ from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import (
     COST_PER_ITEM,
-    ElementError,
+    InvalidListItemError,
     classify_as_map_list_or_scalar,
     list_item_path_element,
 )
@@ -68,7 +68,7 @@ def _validate_list_items(kind: ListSchema, value: list[JsonTree], path: Path, fo
         if kind.relation != "atomic":
             try:
                 element = list_item_path_element(kind, item)
-            except ElementError as error:
+            except InvalidListItemError as error:
                 _add_error(found, path, f"element {index}: {error}")
                 return
             if element in seen:

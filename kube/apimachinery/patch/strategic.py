@@ -89,7 +89,7 @@ def _merge_object(original: Object, patch: Object, schema: PatchSchema) -> Objec
         elif name in merged and _go_type_name(merged[name]) == _go_type_name(value):
             merged[name] = _merge_value(merged[name], value, schema, name, deletes=deletes)
         elif not deletes:
-            _set_from_patch(merged, name, value)
+            _set_field_without_directives(merged, name, value)
     return merged
 
 
@@ -168,7 +168,7 @@ _DIRECTIVES: Final = (RETAIN_KEYS, DELETE_FROM_LIST, SET_ORDER)
 _DROPPED: Final = object()
 
 
-def _set_from_patch(merged: Object, name: str, value: Any) -> None:
+def _set_field_without_directives(merged: Object, name: str, value: Any) -> None:
     """Sets a field that is missing from the original object or has a different type there."""
     kept = _strip_directives(value)
     if kept is _DROPPED:
@@ -207,9 +207,9 @@ def _merge_list(
     key = schema.merge_key(name)
     if not _items_are_objects(held, patch):
         if deletes:
-            gone = {_scalar_key(item) for item in patch}
-            return [item for item in held if _scalar_key(item) not in gone]
-        merged = list({_scalar_key(item): item for item in (*patch, *held)}.values())
+            gone = {_scalar_comparison_key(item) for item in patch}
+            return [item for item in held if _scalar_comparison_key(item) not in gone]
+        merged = list({_scalar_comparison_key(item): item for item in (*patch, *held)}.values())
         key = ""
     else:
         if not key:
@@ -229,7 +229,7 @@ def _items_are_objects(*lists: list[Any]) -> bool:
     return _go_type_name({}) in kinds
 
 
-def _scalar_key(item: Any) -> tuple[bool, Any]:
+def _scalar_comparison_key(item: Any) -> tuple[bool, Any]:
     """Returns a comparison key for a scalar, such that true does not equal 1."""
     if isinstance(item, dict | list):
         raise PatchError(f"expected a scalar, but received a {_go_type_name(item)}")
@@ -239,12 +239,12 @@ def _scalar_key(item: Any) -> tuple[bool, Any]:
 def _item_merge_key(item: Any, key: str) -> tuple[bool, Any]:
     """Returns the value of the item's merge key, or the item itself if the list has no merge key."""
     if not key:
-        return _scalar_key(item)
+        return _scalar_comparison_key(item)
     if not isinstance(item, dict):
         raise PatchError(f"expected a {_go_type_name({})}, but received a {_go_type_name(item)}")
     if key not in item:
         raise PatchError(f"map: {format_value(item)} does not contain declared merge key: {key}")
-    return _scalar_key(item[key])
+    return _scalar_comparison_key(item[key])
 
 
 def _apply_list_patch_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
@@ -266,7 +266,7 @@ def _apply_list_patch_directives(held: list[Any], patch: list[Any], key: str) ->
     if replace:
         return others, []
     if gone:
-        held = [each for each in held if key not in each or _scalar_key(each[key]) not in gone]
+        held = [each for each in held if key not in each or _scalar_comparison_key(each[key]) not in gone]
     return held, others
 
 
@@ -275,7 +275,7 @@ def _merge_list_by_merge_key(held: list[Any], patch: list[Any], key: str, schema
     places: dict[tuple[bool, Any], int] = {}
     for place, item in enumerate(merged):
         if key in item:
-            places.setdefault(_scalar_key(item[key]), place)
+            places.setdefault(_scalar_comparison_key(item[key]), place)
     for item in patch:
         found = places.setdefault(_item_merge_key(item, key), len(merged))
         if found < len(merged):
@@ -293,7 +293,7 @@ def _merge_with_element_order(merged: Object, patch: Object, directive: str, sch
     changes = _as_list(patch.get(name, []))
     schema.field_schema(name)
     key = schema.merge_key(name) if _items_are_objects(held, changes, order) else ""
-    _check_patch_follows_order(changes, order, key)
+    _check_set_element_order_matches(changes, order, key)
     if name in merged and name in patch:
         result = _merge_list(held, changes, schema, name, deletes=False)
     elif name in merged or name in patch:
@@ -310,7 +310,7 @@ def _as_list(value: Any) -> list[Any]:
     raise PatchError(f"expected a {_go_type_name([])}, but received a {_go_type_name(value)}")
 
 
-def _check_patch_follows_order(patch: list[Any], order: list[Any], key: str) -> None:
+def _check_set_element_order_matches(patch: list[Any], order: list[Any], key: str) -> None:
     """Checks that the patch items, other than directives, appear in the same sequence as in ``order``."""
     if not order or not patch:
         return

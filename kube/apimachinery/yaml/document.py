@@ -45,7 +45,7 @@ def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: in
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         where = f"line {mark.line + 1}: " if mark else ""
-        line, problem = _go_error_line(error), error.problem or error.context
+        line, problem = _go_yaml_error_line_number(error), error.problem or error.context
         raise YamlError(f"yaml: {where}{problem}", f"yaml: {line and f'line {line}: '}{problem}") from None
     except yaml.reader.ReaderError as error:
         raise YamlError(f"yaml: {error.reason}") from None
@@ -54,7 +54,7 @@ def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: in
     return msgspec.json.encode(builder.document)
 
 
-def _go_error_line(error: yaml.MarkedYAMLError) -> int | str:
+def _go_yaml_error_line_number(error: yaml.MarkedYAMLError) -> int | str:
     """Returns the line number that go-yaml would report, or "" if it reports none. go-yaml counts from 1 for
     scanner errors and from 0 for other errors, and never reports line 0.
     """
@@ -81,7 +81,7 @@ class _AnchoredValue(NamedTuple):
     depth: int
 
 
-class _OpenYamlCollection:
+class _YamlCollectionInProgress:
     """A collection being parsed, with its node count, total scalar length and nesting depth."""
 
     __slots__ = ("anchor", "depth", "items", "key", "length", "line", "merged", "nodes")
@@ -102,7 +102,7 @@ class _YamlDocumentBuilder:
     def __init__(self) -> None:
         self.document: Any = None
         self.repeated: list[str] = []
-        self._stack: list[_OpenYamlCollection] = []
+        self._stack: list[_YamlCollectionInProgress] = []
         self._anchors: dict[str, _AnchoredValue] = {}
         self._is_found = False
         self._aliased_nodes = self._aliased_bytes = 0
@@ -136,7 +136,7 @@ class _YamlDocumentBuilder:
             raise YamlError(f"yaml: exceeded max depth of {MAX_DEPTH}")
         if event.anchor is not None:
             self._anchors.pop(event.anchor, None)
-        self._stack.append(_OpenYamlCollection(items, event.anchor))
+        self._stack.append(_YamlCollectionInProgress(items, event.anchor))
 
     def _add_alias(self, event: Any) -> None:
         if event.anchor not in self._anchors:
@@ -175,7 +175,7 @@ class _YamlDocumentBuilder:
             self._set_map_entry(frame, frame.items, "<<" if value is _MERGE_KEY else value)
             frame.key = _NO_KEY
 
-    def _set_map_entry(self, frame: _OpenYamlCollection, items: dict[str, Any], value: Any) -> None:
+    def _set_map_entry(self, frame: _YamlCollectionInProgress, items: dict[str, Any], value: Any) -> None:
         if frame.key is _MERGE_KEY:
             for merged in reversed(value if isinstance(value, list) else [value]):
                 if not isinstance(merged, dict):

@@ -65,13 +65,13 @@ class AdmissionChain:
 
         If a webhook or policy changes the object, all plugins are reinvoked once (KEP-1144).
         """
-        return self._run_admission_step("admit", ctx, ctx.object)
+        return self._run_admission_phase("admit", ctx, ctx.object)
 
     def validate(self, ctx: AdmissionContext) -> Awaitable[None]:
         """Runs the validating plugins, and raises the ApiError of the first one that rejects the request."""
-        return self._run_admission_step("validate", ctx, None)
+        return self._run_admission_phase("validate", ctx, None)
 
-    async def _run_admission_step(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
+    async def _run_admission_phase(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
         """Runs either the mutating or the validating plugins. ``result`` is the object to mutate, or None
         when validating.
         """

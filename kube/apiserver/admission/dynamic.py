@@ -36,7 +36,7 @@ class AdmissionDependencies(Struct, frozen=True, kw_only=True):
     chance: SeededRandom
 
 
-class _DynamicPlugin:
+class _LazyDynamicAdmissionPlugin:
     """An admission plugin whose implementation is imported on first use.
 
     The implementation is the Dispatcher class in `module`. `plural` is the resource that configures the
@@ -58,20 +58,20 @@ class _DynamicPlugin:
         return import_module(self._module).Dispatcher(self._parts)
 
 
-class _DynamicMutatingPlugin(_DynamicPlugin):
+class _DynamicMutatingPlugin(_LazyDynamicAdmissionPlugin):
     async def admit(self, ctx: AdmissionContext) -> Any:
         objects = await self._objects.list()
         return await self._dispatcher.admit(ctx, objects) if objects else ctx.object
 
 
-class _DynamicValidatingPlugin(_DynamicPlugin):
+class _DynamicValidatingPlugin(_LazyDynamicAdmissionPlugin):
     async def validate(self, ctx: AdmissionContext) -> None:
         objects = await self._objects.list()
         if objects:
             await self._dispatcher.validate(ctx, objects)
 
 
-def build_dynamic_admission_plugins(parts: AdmissionDependencies) -> tuple[_DynamicPlugin, ...]:
+def build_dynamic_admission_plugins(parts: AdmissionDependencies) -> tuple[_LazyDynamicAdmissionPlugin, ...]:
     """Returns the webhook and policy plugins, in upstream's order."""
     return (
         _DynamicMutatingPlugin(

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import field
-from kube.apiserver.authorization.interface import retry_after_authz_webhooks
+from kube.apiserver.authorization.interface import retry_while_authorization_pending
 from kube.base.offload import offload
 from kube.cel.errors import EvaluationError
 
@@ -35,12 +35,12 @@ class CostBudgetExceededError(Exception):
     """Raised if the cost budget is exhausted, after which no further expressions may run."""
 
 
-def choose_expression_runner(*, asks: bool) -> Runner:
+def choose_cel_executor(*, asks: bool) -> Runner:
     """Returns the function that runs a request's CEL expressions. Normally it moves slow expressions to a
     thread. Set ``asks`` if the expressions call the authorizer; they then stay on the event loop, because the
     authorizer is not thread-safe.
     """
-    return retry_after_authz_webhooks if asks else offload
+    return retry_while_authorization_pending if asks else offload
 
 
 class Activation:
@@ -109,7 +109,7 @@ class _LazyPolicyVariables(Mapping[str, Any]):
         return len(self._expressions)
 
 
-def meets_conditions(
+def evaluate_match_conditions(
     conditions: "Sequence[CompiledExpression]", activation: Activation, *, ignore: bool
 ) -> bool:
     """Returns whether a request meets all match conditions.

@@ -51,7 +51,7 @@ class PluginReinvocationState(Struct):
         self.seen_by = set()
 
 
-def get_plugin_call_record(ctx: AdmissionContext, plugin: str) -> PluginReinvocationState:
+def get_plugin_reinvocation_state(ctx: AdmissionContext, plugin: str) -> PluginReinvocationState:
     """Returns the plugin's call record for this request, creating it on first use."""
     found: PluginReinvocationState | None = ctx.reinvocation.states.get(plugin)
     if found is None:

@@ -72,9 +72,9 @@ class VersionConverter:
             return obj
         if resource.objects.is_converted_by_webhook:
             return await self._registry.find_handlers(resource).rest.storage.converted(obj)
-        return resource.objects.convert_to_own_version(obj)
+        return resource.objects.convert_to_handler_version(obj)
 
-    async def decode_mutated(
+    async def decode_mutated_object(
         self, versioned: "VersionedAdmissionRequest", data: bytes, *, strict: bool = False
     ) -> Any:
         """Decodes an object mutated by a webhook or policy, applies defaults and converts it to the storage

@@ -90,7 +90,7 @@ class Aggregator:
         for each in substitutes:
             self._substitutes.setdefault(each.resource.group_version, []).append(each)
         self._substituted: set[GroupVersion] = set()
-        self._serve_builtin_substitute_apis(())
+        self._serve_builtin_fallback_apis(())
 
     async def start(self) -> None:
         """Returns once the APIServices for local groups are stored. May be retried if it raises ApiError."""
@@ -104,8 +104,8 @@ class Aggregator:
         await self._tasks.aclose()
 
     @cached_property
-    def documents(self) -> documents.ExtensionDocuments:
-        return documents.ExtensionDocuments(self._servers)
+    def documents(self) -> documents.ExtensionServerOpenAPIProvider:
+        return documents.ExtensionServerOpenAPIProvider(self._servers)
 
     def get_extension_server(self, group: str, version: str) -> ExtensionServer | None:
         """Returns the extension server for a group version, or None if it is served locally."""
@@ -156,14 +156,14 @@ class Aggregator:
             if name not in stored and (is_start or service.metadata.labels[AUTOMANAGED] == "true")
         )
         await asyncio.gather(
-            *(self._write_ignoring_exists_or_not_found(partial(self._add, service)) for service in new)
+            *(self._write_unless_already_done(partial(self._add, service)) for service in new)
         )
         for name, service in stored.items():
             if name not in wanted and service.metadata.labels.get(AUTOMANAGED) == "true":
-                await self._write_ignoring_exists_or_not_found(partial(self._client.delete, APIService, name))
+                await self._write_unless_already_done(partial(self._client.delete, APIService, name))
 
     @staticmethod
-    async def _write_ignoring_exists_or_not_found(call: Callable[[], Awaitable[object]]) -> None:
+    async def _write_unless_already_done(call: Callable[[], Awaitable[object]]) -> None:
         """Performs a write, tolerating that another API server has already done it. Raises ApiError."""
         try:
             await call()
@@ -180,8 +180,8 @@ class Aggregator:
             self._table.unregister_group_version(*group_version)
             self._update_discovery(group_version, None)
         groups = {group for group, _ in remote}
-        self._stop_builtin_substitute_apis(groups)
-        self._serve_builtin_substitute_apis(groups)
+        self._stop_builtin_fallback_apis(groups)
+        self._serve_builtin_fallback_apis(groups)
         for group_version, service in remote.items():
             known = self._servers.get(group_version)
             if known is not None and known.service.spec == service.spec:
@@ -202,7 +202,7 @@ class Aggregator:
                 self._monitor_availability(server), name=f"check {service.metadata.name}"
             )
 
-    def _serve_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
+    def _serve_builtin_fallback_apis(self, remote_groups: Collection[str]) -> None:
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] not in remote_groups and group_version not in self._substituted:
                 self._substituted.add(group_version)
@@ -210,7 +210,7 @@ class Aggregator:
                     self._registry.install(each)
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
-    def _stop_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
+    def _stop_builtin_fallback_apis(self, remote_groups: Collection[str]) -> None:
         """Stops serving the built-in implementation of an API group once an extension server is registered
         for that group. All built-in versions are removed, so that clients cannot prefer one to the extension
         server's.

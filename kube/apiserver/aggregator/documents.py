@@ -91,7 +91,7 @@ class _ExtensionOpenAPIDocuments:
         return HttpResponse(response.status, response.body, response.headers.get("Content-Type", ""), headers)
 
 
-class ExtensionDocuments:
+class ExtensionServerOpenAPIProvider:
     """Provides the OpenAPI documents of all extension servers. Implements ``ExtensionOpenAPISource``."""
 
     def __init__(self, servers: "Mapping[GroupVersion, ExtensionServer]") -> None:

@@ -66,7 +66,7 @@ class ExtensionServer:
         limit: int = MAX_RESPONSE_BYTES,
     ) -> BufferedResponse:
         """Sends a request on behalf of the user and returns the whole response. Raises OutgoingRequestError."""
-        sent = [("Accept", _JSON), *self._identify(user), *headers]
+        sent = [("Accept", _JSON), *self._build_identity_headers(user), *headers]
         if body:
             sent.append(("Content-Type", _JSON))
         return await self._client.request(
@@ -85,16 +85,19 @@ class ExtensionServer:
             return text_response(503, "service unavailable\n")
         try:
             return await proxy_request_to_backend(
-                request, lambda: self._client.connect(self._target), request.target, self._identify(user)
+                request,
+                lambda: self._client.connect(self._target),
+                request.target,
+                self._build_identity_headers(user),
             )
         except (OutgoingRequestError, ConnectionError) as error:
             return text_response(503, f"error trying to reach service: {error}\n")
 
-    def _identify(self, user: UserInfo) -> Iterator[tuple[str, str]]:
-        return user_headers(user if self._sends_uid else replace(user, uid=""))
+    def _build_identity_headers(self, user: UserInfo) -> Iterator[tuple[str, str]]:
+        return build_front_proxy_user_headers(user if self._sends_uid else replace(user, uid=""))
 
 
-def user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:
+def build_front_proxy_user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:
     """Yields the front-proxy headers that identify the user."""
     yield "X-Remote-User", user.username
     if user.uid:

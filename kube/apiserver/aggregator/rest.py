@@ -62,7 +62,7 @@ class ExtensionServerRestHandler:
         return http_codec.decode_response(request, response.body)
 
 
-class DiscoveryRest:
+class DiscoveryRestHandler:
     """Serves the ``/apis/GROUP/VERSION`` discovery documents to in-process components."""
 
     def __init__(self, table: ResourceTable) -> None:

@@ -124,7 +124,7 @@ class CrdController:
         status = conditions.compute_crd_status(crd, self._crds_in_group(crd.spec.group), now)
         name = crd.metadata.name
         if name in self._unchecked or conditions.is_condition_true(crd, conditions.NON_STRUCTURAL):
-            status = conditions.with_structural_condition(crd, status, now)
+            status = conditions.update_non_structural_condition(crd, status, now)
             if find_condition(status.conditions, conditions.NON_STRUCTURAL) is None:
                 self._unchecked.discard(name)
         return status

@@ -51,10 +51,10 @@ async def convert_without_webhook(
     objects: Sequence[CustomObject], wanted: CustomObjectHandler
 ) -> list[CustomObject]:
     """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target schema."""
-    return [wanted.convert_to_own_version(obj) for obj in objects]
+    return [wanted.convert_to_handler_version(obj) for obj in objects]
 
 
-class VersionStorage:
+class VersionConvertingStorage:
     """The storage of one CRD version. It converts objects between that version (``own``) and the storage
     version (``stored``). Implements ``storage.interface.Storage``.
 
@@ -150,7 +150,7 @@ class VersionStorage:
         matches = self._post_conversion_filter(options.selection)
         if matches is None:
             return await self._list_and_convert(options)
-        options = replace(options, selection=_key_only_selection(options.selection))
+        options = replace(options, selection=_select_by_namespace_and_name_only(options.selection))
         return await list_with_filter(options, matches, self._list_and_convert)
 
     async def _list_and_convert(self, options: ListOptions) -> ListResult:
@@ -180,9 +180,9 @@ class VersionStorage:
         if matches is None:
             convert = self._convert_events
         else:
-            options = replace(options, selection=_key_only_selection(options.selection))
+            options = replace(options, selection=_select_by_namespace_and_name_only(options.selection))
             convert = partial(self._convert_and_filter_events, matches)
-        converting = _ConvertingSink(sink, convert, self._tasks)
+        converting = _VersionConvertingWatchSink(sink, convert, self._tasks)
         watch = await self._inner.watch(options, converting)
         converting.watch = watch
         await converting.wait_until_drained()
@@ -207,9 +207,9 @@ class VersionStorage:
             if event.type == "BOOKMARK":  # a bookmark has no real object for a webhook to convert
                 bookmark = event.entry
                 own[id(bookmark)] = StoredObjectVersion(
-                    b"", bookmark.revision, self._own.convert_to_own_version(bookmark.object)
+                    b"", bookmark.revision, self._own.convert_to_handler_version(bookmark.object)
                 )
-        return [_with_converted_storage_entries(event, own, self._own.api_version) for event in events]
+        return [_event_with_converted_objects(event, own, self._own.api_version) for event in events]
 
 
 class _VersionConvertingUpdate(Struct, frozen=True):
@@ -234,7 +234,7 @@ class _VersionConvertingUpdate(Struct, frozen=True):
         return await self._inner.should_retry(error)
 
 
-def _key_only_selection(selection: Selection) -> Selection:
+def _select_by_namespace_and_name_only(selection: Selection) -> Selection:
     """Returns a selection by namespace and name only. Version conversion cannot change these two fields."""
     return Selection(namespace=selection.namespace, name=selection.name)
 
@@ -243,7 +243,7 @@ def _new_empty_entry_list(_: StoredObjectVersion) -> list[StoredObjectVersion]:
     return []
 
 
-def _with_converted_storage_entries(
+def _event_with_converted_objects(
     event: StoredEvent, entries: dict[int, StoredObjectVersion], version: str
 ) -> StoredEvent:
     """Returns the event with converted entries. An unchanged event is reused so that its cached encodings are
@@ -258,7 +258,7 @@ def _with_converted_storage_entries(
     return event.get_or_compute(version, lambda event: StoredEvent(event.type, entry, prev))
 
 
-class _ConvertingSink:
+class _VersionConvertingWatchSink:
     """A watch sink that converts events asynchronously and delivers them in order."""
 
     def __init__(
@@ -282,7 +282,7 @@ class _ConvertingSink:
         self._ensure_worker()
         if self.watch is None:  # The queue limit does not apply to a watch's initial events.
             return True
-        return len(self._waiting) <= MAX_QUEUED_EVENTS and not self._limit.add_and_check_exceeded(
+        return len(self._waiting) <= MAX_QUEUED_EVENTS and not self._limit.add_items_and_check_over_limit(
             waiting, events
         )
 

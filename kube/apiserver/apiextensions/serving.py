@@ -23,7 +23,7 @@ from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.apimachinery.errors import internal_error
 from kube.apiserver.apiextensions.conversion import (
     CustomObjectConverter,
-    VersionStorage,
+    VersionConvertingStorage,
     convert_without_webhook,
 )
 from kube.apiserver.apiextensions.scale import CustomScaleRest
@@ -141,7 +141,9 @@ class CrdInstaller:
                 table.add(resource)
             return _ServedCrd(crd, resources, (), Store(CustomResourceStrategy(stored), inner))
         for resource in resources:
-            storage = VersionStorage(inner, resource.own_objects, stored.own_objects, convert, self._tasks)
+            storage = VersionConvertingStorage(
+                inner, resource.own_objects, stored.own_objects, convert, self._tasks
+            )
             strategy = CustomResourceStrategy(resource)
             strategies.append(strategy)
             self._registry.install(_build_rest_handlers(strategy, storage))

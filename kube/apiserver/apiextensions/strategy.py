@@ -16,10 +16,10 @@ from kube.api.apiextensions.custom_object import (
     to_json_without_managed_fields,
     with_body,
 )
-from kube.api.apiextensions.embedded import embedded_errors
+from kube.api.apiextensions.embedded import find_embedded_resource_errors
 from kube.api.apiextensions.list_types import validate_list_uniqueness
 from kube.api.apiextensions.objects import CustomObjectHandler
-from kube.api.apiextensions.scale_fields import scale_errors
+from kube.api.apiextensions.scale_fields import find_scale_field_errors
 from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.served_resources import CustomResource
 from kube.api.apiextensions.validation import SchemaErrors, validate
@@ -68,7 +68,9 @@ def _with_status_from(obj: CustomObject, other: CustomObject | None) -> CustomOb
     return with_body(obj, body)
 
 
-def _newly_duplicated_item_errors(new: JsonTree, old: JsonTree, schema: StructuralSchema) -> list[FieldError]:
+def _validate_uniqueness_ratcheting(
+    new: JsonTree, old: JsonTree, schema: StructuralSchema
+) -> list[FieldError]:
     """Returns errors for duplicates in lists that must be unique. If the old object had any duplicates,
     returns no errors.
     """
@@ -80,7 +82,7 @@ class CustomResourceStrategy(Strategy):
     is_terminating = False
     """Whether the CRD is being deleted, in which case new objects are rejected."""
 
-    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
         if old is None and self.is_terminating:
             why = "create not allowed while custom resource definition is terminating"
             raise forbidden(self.resource.group_resource, new.metadata.name, why)
@@ -125,7 +127,7 @@ class CustomResourceStrategy(Strategy):
             *self.validate_embedded_resources(tree),
             *validate_list_uniqueness(tree, schema),
         ]
-        return found + self.rule_errors(ctx, tree, None, found)
+        return found + self.evaluate_cel_rules(ctx, tree, None, found)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         schema, tree, before = (
@@ -136,7 +138,7 @@ class CustomResourceStrategy(Strategy):
         field, errors = Field(), SchemaErrors()
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         validate(tree, schema, "", errors, OldNewValuePair(tree, before, schema))
-        repeated = _newly_duplicated_item_errors(tree, before, schema)
+        repeated = _validate_uniqueness_ratcheting(tree, before, schema)
         found = [
             *field.errors,
             *errors.values(),
@@ -144,7 +146,7 @@ class CustomResourceStrategy(Strategy):
             *self.validate_embedded_resources(tree),
             *repeated,
         ]
-        return found + self.rule_errors(ctx, tree, before, found)
+        return found + self.evaluate_cel_rules(ctx, tree, before, found)
 
     def validate_scale_fields(
         self, tree: Mapping[str, JsonTree], *, with_spec: bool = True
@@ -154,13 +156,17 @@ class CustomResourceStrategy(Strategy):
         return (
             ()
             if resource.scale_subresource is None
-            else scale_errors(tree, resource.scale_subresource, with_spec=with_spec)
+            else find_scale_field_errors(tree, resource.scale_subresource, with_spec=with_spec)
         )
 
     def validate_embedded_resources(self, tree: JsonTree) -> Iterable[FieldError]:
-        return embedded_errors(tree, self.objects.schema) if self.objects.has_embedded_resources else ()
+        return (
+            find_embedded_resource_errors(tree, self.objects.schema)
+            if self.objects.has_embedded_resources
+            else ()
+        )
 
-    def rule_errors(
+    def evaluate_cel_rules(
         self, ctx: Context, new: JsonTree, old: JsonTree | None, errors: Iterable[FieldError]
     ) -> list[FieldError]:
         """Evaluates the CEL rules. They are skipped if ``errors`` already contains a blocking error."""
@@ -204,9 +210,9 @@ class CustomStatusStrategy(StatusStrategy):
             *field.errors,
             *errors.values(),
             *parent.validate_scale_fields(tree, with_spec=False),
-            *_newly_duplicated_item_errors(tree, before, schema),
+            *_validate_uniqueness_ratcheting(tree, before, schema),
         ]
-        return found + parent.rule_errors(ctx, tree, before, found)
+        return found + parent.evaluate_cel_rules(ctx, tree, before, found)
 
 
 def _finalizer_warnings(finalizers: Iterable[str]) -> Iterator[str]:

@@ -39,12 +39,12 @@ def strip_managed_fields(document: bytes) -> bytes:
     members = _RAW_OBJECT_DECODER.decode(document)
     for key in ("items", "rows"):
         if key in members and (elements := _RAW_ARRAY_DECODER.decode(members[key])):
-            strip = strip_object_managed_fields if key == "items" else _strip_row_managed_fields
+            strip = strip_object_managed_fields if key == "items" else _strip_table_row_managed_fields
             members[key] = Raw(b"[%b]" % b",".join([strip(each) for each in elements]))
     return strip_object_managed_fields(msgspec.json.encode(members))
 
 
-def _strip_row_managed_fields(resource: Raw) -> bytes:
+def _strip_table_row_managed_fields(resource: Raw) -> bytes:
     members = _RAW_OBJECT_DECODER.decode(resource)
     if bytes(members.get("object", b"null")) != b"null":
         members["object"] = Raw(strip_object_managed_fields(members["object"]))

@@ -17,7 +17,7 @@ from kube.api.validation.checks import parse_ip
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import DeleteOptions, Status
 from kube.apimachinery.serializer import encode
-from kube.apimachinery.time import micro_from_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.apiserver.audit.documents import (
     decode_metadata,
     patch_as_json,
@@ -177,7 +177,7 @@ class Auditor:
             "verb": attributes.verb,
             "user": _user_to_dict(attributes.user),
             "sourceIPs": _source_ips(request),
-            "requestReceivedTimestamp": micro_from_seconds(self._clock.now()),
+            "requestReceivedTimestamp": micro_time_from_unix_seconds(self._clock.now()),
         }
         if agent := request.header("User-Agent"):
             event["userAgent"] = agent[:_MAX_USER_AGENT_LENGTH] + "...TRUNCATED" * (
@@ -247,7 +247,11 @@ class Auditor:
     def _write_event(self, record: AuditRecord, stage: str) -> None:
         if stage in record.rule.omit_stages:
             return
-        event = {**record.event, "stage": stage, "stageTimestamp": micro_from_seconds(self._clock.now())}
+        event = {
+            **record.event,
+            "stage": stage,
+            "stageTimestamp": micro_time_from_unix_seconds(self._clock.now()),
+        }
         line = msgspec.json.encode(event) + b"\n"
         self._events.inc()
         for backend in self._backends:

@@ -57,7 +57,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
         require_non_async_function("changes", self.changes)
 
 
-def check_authentication_gates(options: AuthenticationOptions, features: EnabledFeatureGates) -> None:
+def require_authn_feature_gates(options: AuthenticationOptions, features: EnabledFeatureGates) -> None:
     """Raises ConfigurationError if a setting needs a feature gate that is off."""
     has_file, anonymous = options.changes is not None, options.configuration.anonymous
     if has_file and "StructuredAuthenticationConfiguration" not in features:

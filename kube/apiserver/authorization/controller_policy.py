@@ -15,7 +15,7 @@ from kube.apiserver.authorization.rbac import GROUP
 _WORKLOAD_PODS: Final = build_policy_rule("list watch create delete patch", "core", "pods")
 
 
-def _rules_for_managed_resource(
+def _rules_for_controller_own_resource(
     groups: str, resource: str, verbs: str = f"{READ} update"
 ) -> tuple[PolicyRule, ...]:
     """Returns the rules a controller needs for its own resource, including the status and finalizers subresources."""
@@ -54,7 +54,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "daemon-set-controller": (
-        *_rules_for_managed_resource("extensions apps", "daemonsets", READ),
+        *_rules_for_controller_own_resource("extensions apps", "daemonsets", READ),
         build_policy_rule("list watch", "core", "nodes"),
         _WORKLOAD_PODS,
         build_policy_rule("create", "core", "pods/binding"),
@@ -62,7 +62,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "deployment-controller": (
-        *_rules_for_managed_resource("extensions apps", "deployments"),
+        *_rules_for_controller_own_resource("extensions apps", "deployments"),
         build_policy_rule(f"{READ} create update patch delete", "apps extensions", "replicasets"),
         build_policy_rule(f"{READ} update", "core", "pods"),
         EVENTS,
@@ -143,7 +143,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "job-controller": (
-        *_rules_for_managed_resource("batch", "jobs", f"{READ} update patch"),
+        *_rules_for_controller_own_resource("batch", "jobs", f"{READ} update patch"),
         _WORKLOAD_PODS,
         EVENTS,
     ),
@@ -176,8 +176,8 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         build_policy_rule(READ, "core", "nodes"),
         build_policy_rule("patch", "core", "pods/status"),
     ),
-    "replicaset-controller": (*_rules_for_managed_resource("apps extensions", "replicasets"), _WORKLOAD_PODS, EVENTS),
-    "replication-controller": (*_rules_for_managed_resource("core", "replicationcontrollers"), _WORKLOAD_PODS, EVENTS),
+    "replicaset-controller": (*_rules_for_controller_own_resource("apps extensions", "replicasets"), _WORKLOAD_PODS, EVENTS),
+    "replication-controller": (*_rules_for_controller_own_resource("core", "replicationcontrollers"), _WORKLOAD_PODS, EVENTS),
     "resourcequota-controller": (
         build_policy_rule("list watch", "*", "*"),
         build_policy_rule("update", "core", "resourcequotas/status"),
@@ -204,7 +204,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
     ),
     "statefulset-controller": (
         build_policy_rule("list watch", "core", "pods"),
-        *_rules_for_managed_resource("apps", "statefulsets", READ),
+        *_rules_for_controller_own_resource("apps", "statefulsets", READ),
         build_policy_rule("get create delete update patch", "core", "pods"),
         build_policy_rule(f"{READ} create delete update patch", "apps", "controllerrevisions"),
         build_policy_rule(f"{READ} create", "core", "persistentvolumeclaims"),

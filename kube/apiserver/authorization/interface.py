@@ -73,12 +73,12 @@ class AuthorizationPendingError(Exception):
 class Authorizer(Protocol):
     def authorize(self, attributes: Attributes, /) -> AuthorizationVerdict:
         """Decides from in-memory state without blocking. Raises AuthorizationPendingError if a webhook must
-        be called first; see ``retry_after_authz_webhooks``.
+        be called first; see ``retry_while_authorization_pending``.
         """
         ...
 
 
-async def retry_after_authz_webhooks(decide: Callable[[], T]) -> T:
+async def retry_while_authorization_pending(decide: Callable[[], T]) -> T:
     """Returns the result of ``decide``. If ``decide`` raises AuthorizationPendingError, waits for the
     webhook's response and calls ``decide`` again.
     """
@@ -155,7 +155,7 @@ async def authorize_or_raise(
     try:
         verdict = authorizer.authorize(attributes)
     except AuthorizationPendingError:
-        verdict = await retry_after_authz_webhooks(partial(authorizer.authorize, attributes))
+        verdict = await retry_while_authorization_pending(partial(authorizer.authorize, attributes))
     finally:
         if timer is not None:
             timer.stop_and_record_verdict(verdict)

@@ -155,9 +155,9 @@ class NodeAuthorizer:
             case "" if verb == "get":
                 return self._authorize_if_used_by_node(node, attributes)
             case "" if verb in _READ_VERBS:
-                if _selector_requires(attributes, "spec.nodeName", node):
+                if _field_selector_requires_value(attributes, "spec.nodeName", node):
                     return ALLOWED
-                if _requested_name(attributes):
+                if _requested_object_name(attributes):
                     return self._authorize_if_used_by_node(node, attributes)
                 return _no_opinion("can only list/watch pods with spec.nodeName field selector")
             case "" if verb in ("create", "delete"):  # NodeRestriction allows only the node's own mirror pods
@@ -176,7 +176,7 @@ class NodeAuthorizer:
             return ALLOWED
         if verb in _SINGLE_OBJECT_VERBS:
             return self._authorize_if_used_by_node(node, attributes)
-        if not self._needs_selectors or _selector_requires(attributes, "spec.nodeName", node):
+        if not self._needs_selectors or _field_selector_requires_value(attributes, "spec.nodeName", node):
             return ALLOWED
         return _no_opinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
 
@@ -190,14 +190,14 @@ class NodeAuthorizer:
             return self._authorize_if_used_by_node(node, attributes)
         if verb not in _READ_VERBS:
             return _no_opinion(f"nodes may not {verb} podcertificaterequests")
-        if _selector_requires(attributes, "spec.nodeName", node):
+        if _field_selector_requires_value(attributes, "spec.nodeName", node):
             return ALLOWED
         return _no_opinion("can only list/watch podcertificaterequests with nodeName field selector")
 
     # -- relationships between nodes and objects
 
     def _authorize_if_used_by_node(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
-        name = _requested_name(attributes)
+        name = _requested_object_name(attributes)
         if not name:
             return _no_opinion("No Object name found")
         if self._is_related_to_node(
@@ -299,19 +299,19 @@ def _authorize_node(node: str, attributes: Attributes) -> AuthorizationVerdict:
         return ALLOWED
     if verb not in _READ_VERBS:
         return NO_OPINION
-    name = _requested_name(attributes)
+    name = _requested_object_name(attributes)
     if name == node:
         return ALLOWED
     what = f"'{name}'" if name else "all nodes"
     return _no_opinion(f"node '{node}' cannot read {what}, only its own Node object")
 
 
-def _requested_name(attributes: Attributes) -> str:
+def _requested_object_name(attributes: Attributes) -> str:
     """Returns the requested object's name. For a list or watch, it is taken from the field selector."""
     return attributes.name or _required_field_value(attributes, "metadata.name") or ""
 
 
-def _selector_requires(attributes: Attributes, field: str, value: str) -> bool:
+def _field_selector_requires_value(attributes: Attributes, field: str, value: str) -> bool:
     return _required_field_value(attributes, field) == value
 
 

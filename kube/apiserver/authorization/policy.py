@@ -23,10 +23,10 @@ READ_UPDATE: Final = f"{READ} update patch"
 
 def build_policy_rule(verbs: str, groups: str, resources: str, names: str = "") -> PolicyRule:
     return PolicyRule(
-        verbs=_split_sorted(verbs),
+        verbs=_split_and_sort_words(verbs),
         api_groups=tuple(sorted("" if group == "core" else group for group in groups.split())),
-        resources=_split_sorted(resources),
-        resource_names=_split_sorted(names),
+        resources=_split_and_sort_words(resources),
+        resource_names=_split_and_sort_words(names),
     )
 
 
@@ -34,7 +34,7 @@ def build_non_resource_rule(*urls: str) -> PolicyRule:
     return PolicyRule(verbs=("get",), non_resource_urls=tuple(sorted(urls)))
 
 
-def _split_sorted(text: str) -> tuple[str, ...]:
+def _split_and_sort_words(text: str) -> tuple[str, ...]:
     return tuple(sorted(text.split()))
 
 

@@ -22,7 +22,7 @@ operator is left out. That is safe, because the webhook is then asked to allow m
 """
 
 
-def build_cel_spec(attributes: Attributes) -> dict[str, Any]:
+def build_access_review_for_cel(attributes: Attributes) -> dict[str, Any]:
     """Returns the spec as CEL expressions see it, including empty string fields."""
     user = attributes.user
     spec: dict[str, Any] = {
@@ -47,9 +47,9 @@ def build_cel_spec(attributes: Attributes) -> dict[str, Any]:
     return spec
 
 
-def build_webhook_spec(attributes: Attributes) -> dict[str, Any]:
+def build_access_review_for_webhook(attributes: Attributes) -> dict[str, Any]:
     """Returns the spec to send to a webhook, with empty fields omitted."""
-    spec = build_cel_spec(attributes)
+    spec = build_access_review_for_cel(attributes)
     for name in ("resourceAttributes", "nonResourceAttributes"):
         if name in spec:
             spec[name] = {key: value for key, value in spec[name].items() if value}

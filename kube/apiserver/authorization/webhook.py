@@ -21,7 +21,10 @@ from kube.apiserver.authorization.interface import (
     Decision,
 )
 from kube.apiserver.authorization.options import WebhookAuthorization
-from kube.apiserver.authorization.review_spec import build_cel_spec, build_webhook_spec
+from kube.apiserver.authorization.review_spec import (
+    build_access_review_for_cel,
+    build_access_review_for_webhook,
+)
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import ReviewWebhookClient
 from kube.base.cache import LruCache
@@ -71,12 +74,12 @@ class WebhookAuthorizer:
         if not self._sends_selectors:
             attributes = msgspec.structs.replace(attributes, field_selector="", label_selector="")
         if self._matcher is not None:
-            matches, error = self._matcher.matches(build_cel_spec(attributes))
+            matches, error = self._matcher.matches(build_access_review_for_cel(attributes))
             if error:
                 return AuthorizationVerdict(self._on_error, error=error)
             if not matches:
                 return NO_OPINION
-        key = sha256(msgspec.json.encode(build_webhook_spec(attributes))).digest()
+        key = sha256(msgspec.json.encode(build_access_review_for_webhook(attributes))).digest()
         until, verdict = self._known.get(key, (0.0, NO_OPINION))
         if until > self._clock.monotonic():
             return verdict
@@ -85,7 +88,9 @@ class WebhookAuthorizer:
     async def _fetch_verdict(self, key: bytes, attributes: Attributes) -> None:
         options = self._options
         try:
-            found = await self._reviewer.send_review(build_webhook_spec(attributes), options.seconds)
+            found = await self._reviewer.send_review(
+                build_access_review_for_webhook(attributes), options.seconds
+            )
             verdict = _verdict_from_status(msgspec.convert(found, ensure_decoder(SubjectAccessReviewStatus)))
             seconds = options.unauthorized_seconds
             if verdict.decision is Decision.ALLOW:

@@ -36,28 +36,30 @@ class ObjectUpdatePlan(Struct, frozen=True, kw_only=True):
         """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
-class _PutObjectChange(ObjectUpdatePlan, frozen=True):
+class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
     body: Any
 
     def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
         old = None if stored is None else stored.object
-        return self.target.default_and_track_fields(ctx, old, self.body, has_managers=self.has_managers)
+        return self.target.set_defaults_and_managed_fields(
+            ctx, old, self.body, has_managers=self.has_managers
+        )
 
 
-class _PatchObjectChange(ObjectUpdatePlan, frozen=True):
+class _PatchUpdatePlan(ObjectUpdatePlan, frozen=True):
     patcher: "patch.Patcher"
 
     async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
-        new = await offload(self.patcher.apply, self.target.to_served_entry(stored), ctx)
-        new = await self.target.default_and_track_fields(
+        new = await offload(self.patcher.apply, self.target.object_in_served_version(stored), ctx)
+        new = await self.target.set_defaults_and_managed_fields(
             ctx, stored.object, new, has_managers=self.has_managers
         )
         return _apply_url_namespace_and_check_name(new, ctx)
 
 
-class _ServerSideApplyChange(ObjectUpdatePlan, frozen=True):
+class _ServerSideApplyPlan(ObjectUpdatePlan, frozen=True):
     config: ParsedApplyRequest
     may_create: ClassVar[bool] = True
 
@@ -72,24 +74,24 @@ class _ServerSideApplyChange(ObjectUpdatePlan, frozen=True):
         return _apply_url_namespace_and_check_name(new, ctx)
 
 
-def build_change_for_put(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
+def build_put_update_plan(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PUT request. Raises ApiError (400)."""
     check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
-    return _PutObjectChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
+    return _PutUpdatePlan(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
-async def build_patch_change(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
+async def build_patch_update_plan(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
     validate_patch_options(body, ctx.options)
     if body.type == APPLY_PATCH:
-        return _ServerSideApplyChange(
+        return _ServerSideApplyPlan(
             await offload(ParsedApplyRequest, body, ctx.options.field_validation), target=target
         )
     mode, is_custom = ctx.options.field_validation, ctx.resource.is_custom
-    return _PatchObjectChange(
+    return _PatchUpdatePlan(
         await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target
     )
 

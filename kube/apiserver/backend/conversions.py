@@ -38,8 +38,8 @@ class WebhookConversions:
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
         """Returns the converted object if the webhook has already been called for it. Otherwise raises an
-        exception that makes `run_with_conversions` call the webhook and retry. Must be called within
-        `run_with_conversions`.
+        exception that makes `run_retrying_after_conversions` call the webhook and retry. Must be called within
+        `run_retrying_after_conversions`.
         """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)
@@ -47,7 +47,7 @@ class WebhookConversions:
             raise _ConversionNeededError(key)
         return found
 
-    async def run_with_conversions(self, ctx: Context, work: Callable[[], T]) -> T:
+    async def run_retrying_after_conversions(self, ctx: Context, work: Callable[[], T]) -> T:
         """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook fails."""
         added: list[Key] = []
         try:

@@ -37,7 +37,7 @@ def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgs
     return {name: members[name] for name in names if name in members}
 
 
-def merge_patched_excerpt(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
+def copy_patched_fields_into_object(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
     """Returns ``old`` with the fields named in the patch replaced by their patched values from ``part``."""
     metadata = copy_fields_from(old.metadata, part.metadata, patch.get("metadata", ()))
     return msgspec.structs.replace(objects.copy_fields_from(old, part, patch), metadata=metadata)

@@ -12,7 +12,7 @@ from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields import validation
-from kube.apimachinery.managedfields.elements import ElementError
+from kube.apimachinery.managedfields.elements import InvalidListItemError
 from kube.apimachinery.managedfields.manager import (
     RESET_MANAGED_FIELDS,
     Entries,
@@ -38,7 +38,7 @@ from kube.apiserver.registry.given_lists import (
     pop_explicit_empty_lists,
 )
 from kube.apiserver.registry.metadata import with_managed_fields
-from kube.apiserver.registry.reset_fields import identity_field_filter, reset_fields_filter
+from kube.apiserver.registry.reset_fields import keep_all_fields, reset_fields_filter
 from kube.base.cache import memoize
 from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
@@ -67,7 +67,7 @@ class _KindVersionConverter:
         if found is None:
             resource = self._table.by_api_version(api_version, self._kind)
             if resource is None or resource.group != self._group:
-                found = self._own.for_unserved_version(api_version)
+                found = self._own.handler_for_unserved_version(api_version)
             else:
                 found = resource.objects
             self._objects[api_version] = found
@@ -109,14 +109,14 @@ class ManagedFieldsTracker:
         keep = reset_fields_filter(resource, subresource, features)
         is_same_elsewhere = table.is_builtin(resource) or subresource == "status"
         updater = ManagedFieldsUpdater(
-            self._versions, self._version, keep, keep if is_same_elsewhere else identity_field_filter
+            self._versions, self._version, keep, keep if is_same_elsewhere else keep_all_fields
         )
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         self._transitions = ManagedFieldsUpdateCache()
         """Caches how updates change managedFields, because many pods get the same status updates."""
-        self._cached_entries_for_content = memoize(256)(self._managed_fields_for_new_object)
+        self._cached_entries_for_content = memoize(256)(self._compute_initial_managed_fields)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
         template.
         """
@@ -144,13 +144,13 @@ class ManagedFieldsTracker:
         meta = new.metadata
         if meta.managed_fields:
             return self.record_update(None, new, manager, now)
-        entries = self._entries_for_new_object(new)
+        entries = self._get_initial_managed_fields(new)
         if not entries:
             return new
         entry = replace(entries[0], manager=manager or entries[0].manager, time=time_from_unix_seconds(now))
         return with_metadata(new, "managed_fields", (entry,))
 
-    def _entries_for_new_object(self, new: Any) -> Entries:
+    def _get_initial_managed_fields(self, new: Any) -> Entries:
         """Returns the managedFields entry for a new object. The caller fills in the manager name and the time."""
         if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
@@ -162,15 +162,15 @@ class ManagedFieldsTracker:
                 bare = with_metadata(bare, name, dict.fromkeys(texts, ""))
         return self._cached_entries_for_content(encode(bare))
 
-    def _managed_fields_for_new_object(self, data: bytes) -> Entries:
+    def _compute_initial_managed_fields(self, data: bytes) -> Entries:
         """Computes the managedFields entry for a new object with this encoded content."""
         charge_loop_work_budget(len(data))
-        trees = self._empty_object_tree, parse_json(data)
+        trees = self._empty_object_as_json, parse_json(data)
         try:
             return self._manager.update(
                 ManagedFieldsState(), lambda _: trees, "", time_from_unix_seconds(0)
             ).to_entries()
-        except (ElementError, RecursionError):  # leave the malformed object for validation to reject
+        except (InvalidListItemError, RecursionError):  # leave the malformed object for validation to reject
             return ()
 
     def record_update(
@@ -204,7 +204,9 @@ class ManagedFieldsTracker:
         itself.
         """
         changed = self._objects.replaced_fields_finder(left, right)
-        entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)
+        entries = (
+            None if changed is None else self._manager.try_update_timestamp_only(held, changed, manager, time)
+        )
         if entries is not None:
             return entries
         return self._transitions.get_or_compute(
@@ -242,7 +244,7 @@ class ManagedFieldsTracker:
             return self._manager.update(state, trees_in_version, manager, time).to_entries()
         except RemovedVersionError:
             return ()
-        except (ElementError, RecursionError):  # leave the malformed object for validation to reject
+        except (InvalidListItemError, RecursionError):  # leave the malformed object for validation to reject
             return ()
 
     def _initial_managed_fields_state(self, held: Entries, given: Entries) -> ManagedFieldsState:
@@ -267,7 +269,7 @@ class ManagedFieldsTracker:
         Returns ``old`` itself if nothing changes. Raises ApiError (400, 409, 500).
         """
         self._validate_apply_config(config)
-        zero = self._empty_object_tree
+        zero = self._empty_object_as_json
         live = zero if old is None else self._objects.to_json_tree(with_managed_fields(old, ()))
         held: Entries = () if old is None else old.metadata.managed_fields
         try:
@@ -280,23 +282,23 @@ class ManagedFieldsTracker:
             )
         except RemovedVersionError as error:
             raise ApiError(500, "", str(error)) from None
-        except (ElementError, RecursionError) as error:
+        except (InvalidListItemError, RecursionError) as error:
             raise ApiError(500, "", f"failed to merge config: {error}") from None
         if merged is live and old is not None:
             return with_managed_fields(old, after.to_entries())
         data = encode(merged)
         if len(data) > COUNT_THRESHOLD_BYTES:
-            enforce_limits_after_patch(data, encode(live), self._objects.max_objects)
+            enforce_limits_after_patch(data, encode(live), self._objects.max_nested_json_objects)
         try:
             new = self._objects.decode_strict(data, encoded=True, converts=True).object
         except DecodeError as error:
             what = f"failed to convert new object ({self._describe_object(config)}) to proper version"
             why = f"unable to convert unstructured object to {_format_gvk(self._version, self._kind)}"
-            raise ApiError(500, "", f"{what}: {why}: {patch.converter_error_message(error)}") from None
+            raise ApiError(500, "", f"{what}: {why}: {patch.format_type_mismatch_like_go(error)}") from None
         return with_managed_fields(new, after.to_entries())
 
     @cached_property
-    def _empty_object_tree(self) -> JsonTree:
+    def _empty_object_as_json(self) -> JsonTree:
         return self._objects.to_json_tree(self._objects.zero)
 
     def _validate_apply_config(self, config: JsonTree) -> None:

@@ -25,12 +25,12 @@ from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
 from kube.apiserver.backend.excerpt import (
     changes_only_named_fields,
+    copy_patched_fields_into_object,
     extract_fields_named_in_patch,
-    merge_patched_excerpt,
 )
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import (
-    conversion_error_message_for_kind,
+    format_wrong_kind_message,
     kind_mismatch_error,
     missing_kind_message,
     split_api_version,
@@ -101,7 +101,7 @@ class Patcher:
             # whole object, which gives the full error message.
             with suppress(errors.ApiError):
                 part = self._apply_and_decode(extract_fields_named_in_patch(document, patch), ctx)
-                return merge_patched_excerpt(part, current.object, patch, self._objects)
+                return copy_patched_fields_into_object(part, current.object, patch, self._objects)
         return self._apply_and_decode(document, ctx)
 
     def _apply_and_decode(self, current: bytes, ctx: Context) -> Any:
@@ -109,16 +109,16 @@ class Patcher:
         converts = self._type == STRATEGIC_MERGE_PATCH
         document = jsontext.parse_json(current, verbatim=True)
         try:
-            data = msgspec.json.encode(_sort_changed_keys(self._apply_to_tree(document), document))
+            data = msgspec.json.encode(_sort_keys_of_patched_objects(self._apply_to_tree(document), document))
         except PatchError as error:
             raise error.to_api_error() from None
         except RecursionError:
             raise errors.bad_request(jsontext.MAX_DEPTH_EXCEEDED) from None
-        enforce_limits_after_patch(data, current, self._objects.max_objects)
+        enforce_limits_after_patch(data, current, self._objects.max_nested_json_objects)
         try:
             decoded = self._objects.decode_strict(data, self._mode, encoded=True, converts=converts)
         except serializer.DecodeError as error:
-            why = converter_error_message(error) if converts else str(error)
+            why = format_type_mismatch_like_go(error) if converts else str(error)
             raise self._invalid_patch_error(data, why) from None
         if ctx.features is not LATEST and not ctx.resource.is_custom:
             decoded = gated_fields.drop_fields_unknown_to_version(ctx.features.version, decoded)
@@ -145,7 +145,7 @@ class Patcher:
             known = build_builtin_resource_table().by_api_version(api_version, kind) is not None
             group, _ = split_api_version(own.api_version)
             raise self._invalid_patch_error(
-                data, conversion_error_message_for_kind(api_version, kind, group, own.kind, known=known)
+                data, format_wrong_kind_message(api_version, kind, group, own.kind, known=known)
             )
         return replace(obj, kind=own.kind, api_version=own.api_version)
 
@@ -167,20 +167,22 @@ class Patcher:
         return errors.invalid("", "", [field.invalid(Path("patch"), shown, why)])
 
 
-def _sort_changed_keys(patched: JsonTree, before: JsonTree) -> JsonTree:
+def _sort_keys_of_patched_objects(patched: JsonTree, before: JsonTree) -> JsonTree:
     """Sorts the keys of every JSON object that the patch changed, so that error messages match upstream's."""
     if patched is before:
         return patched
     if isinstance(patched, dict):
         held = before if isinstance(before, dict) else {}
-        return {name: _sort_changed_keys(patched[name], held.get(name)) for name in sorted(patched)}
+        return {
+            name: _sort_keys_of_patched_objects(patched[name], held.get(name)) for name in sorted(patched)
+        }
     if isinstance(patched, list):
         elements = chain(before if isinstance(before, list) else (), repeat(None))
-        return list(map(_sort_changed_keys, patched, elements))
+        return list(map(_sort_keys_of_patched_objects, patched, elements))
     return patched
 
 
-def converter_error_message(error: serializer.DecodeError) -> str:
+def format_type_mismatch_like_go(error: serializer.DecodeError) -> str:
     """Returns the type mismatch message of upstream's unstructured converter, which differs from the JSON
     decoder's.
 

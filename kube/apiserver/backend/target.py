@@ -103,14 +103,14 @@ class ServedResourceContext:
         if verb not in self._served:
             raise method_not_allowed()
 
-    def compile_selection(self, ctx: Context) -> Awaitable[Selection]:
+    def compile_request_selectors(self, ctx: Context) -> Awaitable[Selection]:
         """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
         if ctx.options.shard_selector and "ShardedListAndWatch" in ctx.features:
-            return offload(self._compile_sharded_selection, ctx)
+            return offload(self._compile_selectors_with_shard, ctx)
         return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
 
-    def _compile_sharded_selection(self, ctx: Context) -> Selection:
+    def _compile_selectors_with_shard(self, ctx: Context) -> Selection:
         from kube.apiserver.registry.sharding import restrict_to_shard  # noqa: PLC0415  # imports CEL's parser
 
         asked = ctx.options
@@ -122,14 +122,14 @@ class ServedResourceContext:
     async def build_list_options(self, ctx: Context) -> ListOptions:
         asked = ctx.options
         return ListOptions(
-            selection=await self.compile_selection(ctx),
+            selection=await self.compile_request_selectors(ctx),
             resource_version=asked.resource_version or "",
             match=asked.resource_version_match,
             limit=max(asked.limit, 0),
             continue_=asked.continue_,
         )
 
-    def default_and_track_fields(
+    def set_defaults_and_managed_fields(
         self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True
     ) -> Awaitable[Any]:
         """Returns ``new`` in the storage version, with defaults and managed fields. ``old`` is the object it
@@ -138,9 +138,9 @@ class ServedResourceContext:
         fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
             return offload(self._track_managed_fields_same_version, ctx, fields, old, new)
-        return self._convert_and_track_fields(ctx, fields, old, new)
+        return self._convert_and_set_managed_fields(ctx, fields, old, new)
 
-    async def _convert_and_track_fields(
+    async def _convert_and_set_managed_fields(
         self, ctx: Context, fields: ManagedFieldsTracker | None, old: Any, new: Any
     ) -> Any:
         if self.objects.has_defaults or not self.is_stored_version:
@@ -153,7 +153,7 @@ class ServedResourceContext:
         obj = default(obj)
         if self._features is not LATEST and not self.resource.is_custom:
             obj = gated_defaults.apply_gated_defaults(obj, self._features)
-        return obj if self.is_stored_version else self._stored.objects.convert_to_own_version(obj)
+        return obj if self.is_stored_version else self._stored.objects.convert_to_handler_version(obj)
 
     def _track_managed_fields_same_version(
         self, ctx: Context, fields: ManagedFieldsTracker, old: Any, new: Any
@@ -171,14 +171,14 @@ class ServedResourceContext:
     ) -> Any:
         if self.objects.is_converted_by_webhook:
             try:
-                return await self._conversions.run_with_conversions(
+                return await self._conversions.run_retrying_after_conversions(
                     ctx, partial(fields.record_write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
                 # The conversion webhook failed, but it was needed only to compute managedFields. As upstream
                 # does, store the object without managedFields.
                 return with_managed_fields(new, ())
-        convert = self.objects.convert_to_own_version
+        convert = self.objects.convert_to_handler_version
         before, after = None if old is None else convert(old), convert(new)
         served = await offload(fields.record_write, before, after, ctx.field_manager, ctx.now)
         return with_managed_fields(new, served.metadata.managed_fields)
@@ -192,11 +192,13 @@ class ServedResourceContext:
         fields = self._field_manager
         if fields is None:
             raise method_not_allowed()
-        before = old if old is None or self.is_stored_version else self.objects.convert_to_own_version(old)
+        before = (
+            old if old is None or self.is_stored_version else self.objects.convert_to_handler_version(old)
+        )
         force = ctx.options.force is True
         apply = partial(fields.apply, before, config, ctx.field_manager, ctx.now, force=force)
         new = await (
-            self._conversions.run_with_conversions(ctx, apply)
+            self._conversions.run_retrying_after_conversions(ctx, apply)
             if self.objects.is_converted_by_webhook
             else offload(apply)
         )
@@ -211,37 +213,39 @@ class ServedResourceContext:
             return old
         return await offload(self._default_and_convert, new, self.objects.apply_defaults_after_merge)
 
-    async def to_served_result(self, result: Result) -> Result:
+    async def result_in_served_version(self, result: Result) -> Result:
         """Converts a registry result to the served version."""
         if isinstance(result, StatusResult):
             return result
         if isinstance(result, ListResult):
             entries: list[StoredObjectVersion] = []
             async for batch in iter_batches_with_checkpoints(result.entries, cost=20):
-                entries += map(self.to_served_entry, batch)
+                entries += map(self.object_in_served_version, batch)
             return replace(result, entries=entries)
         if result.entry is None:
-            obj = self.resource.objects.convert_to_own_version(result.object)
+            obj = self.resource.objects.convert_to_handler_version(result.object)
             return replace(result, object=obj)
-        entry = self.to_served_entry(result.entry)
+        entry = self.object_in_served_version(result.entry)
         return replace(result, object=entry.object, entry=entry)
 
-    def to_served_entry(self, entry: StoredObjectVersion) -> StoredObjectVersion:
+    def object_in_served_version(self, entry: StoredObjectVersion) -> StoredObjectVersion:
         """Returns the entry in the served version. The conversion is cached and shared."""
         return (
-            entry if self.is_stored_version else entry.get_or_compute(self.resource.gvr, self._convert_entry)
+            entry
+            if self.is_stored_version
+            else entry.get_or_compute(self.resource.gvr, self._convert_stored_object)
         )
 
-    def _convert_entry(self, entry: StoredObjectVersion) -> StoredObjectVersion:
-        obj = self.resource.objects.convert_to_own_version(entry.object)
+    def _convert_stored_object(self, entry: StoredObjectVersion) -> StoredObjectVersion:
+        obj = self.resource.objects.convert_to_handler_version(entry.object)
         return StoredObjectVersion(entry.key, entry.revision, obj, cause=entry.cause)
 
-    def to_served_event(self, event: StoredEvent) -> StoredEvent:
+    def event_in_served_version(self, event: StoredEvent) -> StoredEvent:
         """Returns the event in the served version. The conversion is cached and shared."""
         return (
             event if self.is_stored_version else event.get_or_compute(self.resource.gvr, self._convert_event)
         )
 
     def _convert_event(self, event: StoredEvent) -> StoredEvent:
-        prev = None if event.prev_entry is None else self.to_served_entry(event.prev_entry)
-        return StoredEvent(event.type, self.to_served_entry(event.entry), prev)
+        prev = None if event.prev_entry is None else self.object_in_served_version(event.prev_entry)
+        return StoredEvent(event.type, self.object_in_served_version(event.entry), prev)

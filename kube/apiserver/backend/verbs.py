@@ -16,7 +16,7 @@ from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
 from kube.apiserver.authorization.interface import Authorizer
-from kube.apiserver.backend.changes import build_change_for_put, build_patch_change
+from kube.apiserver.backend.changes import build_patch_update_plan, build_put_update_plan
 from kube.apiserver.backend.permissions import authorize
 from kube.apiserver.backend.store_errors import STORE_FAILURES, store_error_to_api_error
 from kube.apiserver.backend.target import ServedResourceContext
@@ -91,7 +91,7 @@ class VerbDispatcher:
         ctx = self._build_context(request, user, warnings, manager, observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, request.verb)
-        target = self._get_target(request.resource, request.subresource)
+        target = self._get_served_resource_context(request.resource, request.subresource)
         if request.resource.deprecation:
             warnings.append(request.resource.deprecation)
         _check_verb_and_scope(target, ctx)
@@ -100,12 +100,18 @@ class VerbDispatcher:
         try:
             match request.verb:
                 case "create":
-                    result = await writes.create(target, ctx, _normalize_body(target, ctx, body))
+                    result = await writes.create(
+                        target, ctx, _check_body_type_and_set_namespace(target, ctx, body)
+                    )
                 case "update":
-                    change = build_change_for_put(target, ctx, _normalize_body(target, ctx, body))
+                    change = build_put_update_plan(
+                        target, ctx, _check_body_type_and_set_namespace(target, ctx, body)
+                    )
                     result = await writes.update(target, ctx, change)
                 case "patch":
-                    result = await writes.update(target, ctx, await build_patch_change(target, ctx, body))
+                    result = await writes.update(
+                        target, ctx, await build_patch_update_plan(target, ctx, body)
+                    )
                 case "delete":
                     result = await writes.delete(target, ctx)
                 case "deletecollection":
@@ -118,7 +124,7 @@ class VerbDispatcher:
                     # Upstream's lists of custom resources have no shardInfo.
                     if options.selection.shard and not request.resource.is_custom:
                         result = replace(result, shard=options.selection.shard)
-            return result if target.is_stored_version else await target.to_served_result(result)
+            return result if target.is_stored_version else await target.result_in_served_version(result)
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
         except ApiError as error:
@@ -131,7 +137,7 @@ class VerbDispatcher:
             if warnings and self._features is not LATEST:
                 warnings[:] = wording.adapt_warnings_to_version(warnings, self._features)
 
-    async def add_default_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
+    async def store_bootstrap_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Stores one of the default objects that the server creates at startup. Raises ApiError (409).
 
         Admission and validation are skipped, because there are about 200 of these objects and tests validate
@@ -141,9 +147,9 @@ class VerbDispatcher:
         assert resource is not None
         request = Request(verb="create", resource=resource)
         ctx = self._build_context(request, user, [], field_manager, None)
-        target = self._get_target(resource, "")
+        target = self._get_served_resource_context(resource, "")
         try:
-            await target.rest.add(ctx, await target.default_and_track_fields(ctx, None, obj))
+            await target.rest.add(ctx, await target.set_defaults_and_managed_fields(ctx, None, obj))
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
 
@@ -159,16 +165,16 @@ class VerbDispatcher:
         ctx = self._build_context(request, user, [], "", observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, "watch")
-        target = self._get_target(request.resource, request.subresource)
+        target = self._get_served_resource_context(request.resource, request.subresource)
         target.require_supported_verb("watch")
         asked = request.options
         options = WatchOptions(
-            selection=await target.compile_selection(ctx),
+            selection=await target.compile_request_selectors(ctx),
             resource_version=asked.resource_version or "",
             send_initial_events=asked.send_initial_events,
             bookmarks=asked.allow_watch_bookmarks,
         )
-        watch = ConvertingWatch(sink, None if target.is_stored_version else target.to_served_event)
+        watch = ConvertingWatch(sink, None if target.is_stored_version else target.event_in_served_version)
         try:
             handle = await target.rest.watch(ctx, options, watch)
         except STORE_FAILURES as error:
@@ -185,7 +191,7 @@ class VerbDispatcher:
     ) -> Any:
         ctx = self._build_context(request, user, [], "", observation)
         await authorize(self._authorizer, ctx, request.verb)
-        target = self._get_target(request.resource, request.subresource)
+        target = self._get_served_resource_context(request.resource, request.subresource)
         if request.verb not in target.verbs or not hasattr(target.rest, "connect"):
             raise method_not_allowed()
         options, resource = request.body, request.resource.subresource(request.subresource)
@@ -197,7 +203,7 @@ class VerbDispatcher:
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
 
-    def _get_target(self, resource: Resource, subresource: str) -> ServedResourceContext:
+    def _get_served_resource_context(self, resource: Resource, subresource: str) -> ServedResourceContext:
         """Returns the cached ``ServedResourceContext`` for a resource and subresource. Raises ApiError (404)."""
         if self._targets_revision != self._registry.revision:
             self._targets.clear()
@@ -250,7 +256,7 @@ def _check_verb_and_scope(target: ServedResourceContext, ctx: Context) -> None:
         raise method_not_allowed()
 
 
-def _normalize_body(target: ServedResourceContext, ctx: Context, body: Any) -> Any:
+def _check_body_type_and_set_namespace(target: ServedResourceContext, ctx: Context, body: Any) -> Any:
     """Checks the body's type and sets its namespace from the request. Raises ApiError (400)."""
     if not target.objects.is_instance(body):
         wanted, given = target.body.kind, type(body).__name__

@@ -14,7 +14,7 @@ from kube.apimachinery.errors import ApiError, forbidden, invalid, is_already_ex
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
-from kube.apiserver.authorization.interface import Authorizer, Decision, retry_after_authz_webhooks
+from kube.apiserver.authorization.interface import Authorizer, Decision, retry_while_authorization_pending
 from kube.apiserver.backend.changes import ObjectUpdatePlan
 from kube.apiserver.backend.managed_fields import revert_invalid_managed_fields
 from kube.apiserver.backend.permissions import authorize, build_authz_attributes
@@ -43,11 +43,11 @@ class WriteHandler:
         self._admission = admission
 
     async def create(self, target: ServedResourceContext, ctx: Context, body: Any) -> Result:
-        new = await target.default_and_track_fields(ctx, None, body)
+        new = await target.set_defaults_and_managed_fields(ctx, None, body)
         new = await self._run_mutating_admission(ctx, new, None)
         store = target.rest
         if not isinstance(store, Store):
-            return await self._run_non_persisted_create(target.rest, ctx, new)
+            return await self._create_without_storing(target.rest, ctx, new)
         await store.strategy.check_permissions(ctx, new, None)
         names_left = MAX_NAME_ATTEMPTS if new.metadata.generate_name and not new.metadata.name else 1
         undo: Undo = []
@@ -129,9 +129,7 @@ class WriteHandler:
         result = await rest.store.finish_update(ctx, update, new, old, undo)
         return ObjectResult(rest.get_scale(ctx, result.object), unchanged=result.unchanged)
 
-    async def _run_non_persisted_create(
-        self, action: CreateOnlyRestHandler, ctx: Context, body: Any
-    ) -> Result:
+    async def _create_without_storing(self, action: CreateOnlyRestHandler, ctx: Context, body: Any) -> Result:
         """Finishes a create request whose body is not stored, such as a Binding or a review."""
         body = await action.validate_body(ctx, body)
         if action.requests_dry_run(body):
@@ -188,7 +186,7 @@ class WriteHandler:
 
     async def _authorize_unsafe_deletion(self, ctx: Context) -> None:
         asked = build_authz_attributes(ctx, corrupt_object_deleter.UNSAFE_DELETE)
-        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(asked))
+        verdict = await retry_while_authorization_pending(lambda: self._authorizer.authorize(asked))
         if verdict.decision is not Decision.ALLOW:
             why = f'not permitted to do "{asked.verb}", reason: {verdict.reason}'
             raise forbidden(ctx.resource.group_resource, ctx.name, why)
@@ -214,14 +212,14 @@ class WriteHandler:
 async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_generated_metadata(ctx, new)
-    new = await store.strategy.allocate_ips_and_ports(ctx, new, None, undo)
+    new = await store.strategy.begin_create_or_update(ctx, new, None, undo)
     return await offload(store.prepare_and_validate_create, ctx, new)
 
 
 async def _prepare_for_update(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
     """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
     new = store.check_or_fill_resource_version(ctx, new, old)
-    new = await store.strategy.allocate_ips_and_ports(ctx, new, old, undo)
+    new = await store.strategy.begin_create_or_update(ctx, new, old, undo)
     return await offload(store.prepare_and_validate_update, ctx, new, old)
 
 

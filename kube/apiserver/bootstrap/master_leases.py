@@ -29,7 +29,7 @@ class MasterLeases:
         self._session = session
         self._own = own
 
-    async def register_and_list(self) -> tuple[ApiServerAddress, ...]:
+    async def ensure_lease_and_list_api_servers(self) -> tuple[ApiServerAddress, ...]:
         """Ensures that this server's lease exists, and returns the addresses of all servers with a lease."""
         held = await self._list_addresses()
         if self._own is None or self._own in held:

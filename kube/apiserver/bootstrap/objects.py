@@ -78,7 +78,7 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object, accepting the same options as `create`. Raises ApiError."""
 
 
-class WakeOnChangeSink(asyncio.Event):
+class WatchChangeNotifier(asyncio.Event):
     """An asyncio.Event that can be used as a watch sink. It is set when the watch delivers an event or closes."""
 
     has_ended = False
@@ -108,9 +108,9 @@ class DefaultObjectBootstrapper:
         )
 
     @asynccontextmanager
-    async def watch_system_objects(self) -> AsyncIterator[WakeOnChangeSink]:
+    async def watch_system_objects(self) -> AsyncIterator[WatchChangeNotifier]:
         """Yields an event that is set whenever one of the objects that the server restores may have changed."""
-        alarm = WakeOnChangeSink()
+        alarm = WatchChangeNotifier()
         with ExitStack() as watches:
             try:
                 for kind, namespace, name in _RESTORED_OBJECTS:

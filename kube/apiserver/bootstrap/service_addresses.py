@@ -17,7 +17,7 @@ from kube.api.types.events_v1 import Event
 from kube.api.types.networking_v1 import IPAddress
 from kube.apimachinery.errors import ApiError, is_service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions
-from kube.apimachinery.time import micro_from_seconds, to_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds, to_seconds
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.services import ip_repair
@@ -132,7 +132,10 @@ class IPAddressRepairController:
                 raise
 
     async def _initial_sync(self) -> None:
-        for store, take in ((self._services, self._on_service), (self._addresses, self._on_ip_address_event)):
+        for store, take in (
+            (self._services, self._on_service_event),
+            (self._addresses, self._on_ip_address_event),
+        ):
             self._watches.append(
                 await store.storage.watch(
                     _WATCH_CHANGES_ONLY, _CallbackWatchSink(take, self._on_watch_closed)
@@ -171,7 +174,7 @@ class IPAddressRepairController:
 
     # -- event handlers
 
-    def _on_service(self, event: StoredEvent) -> None:
+    def _on_service_event(self, event: StoredEvent) -> None:
         before = event.entry if event.type == "DELETED" else event.prev_entry
         held = () if before is None else cluster_ips(before.object)
         present = () if event.type == "DELETED" else cluster_ips(event.entry.object)
@@ -345,7 +348,7 @@ class IPAddressRepairController:
         name = self._names.next(reference.name, now)
         event = Event(
             metadata=ObjectMeta(name=name, namespace=reference.namespace or "default"),
-            event_time=micro_from_seconds(now),
+            event_time=micro_time_from_unix_seconds(now),
             reporting_controller=_REPORTING_CONTROLLER,
             reporting_instance=_REPORTING_CONTROLLER,
             action="ClusterIPAllocation" if isinstance(regarding, Service) else "IPAddressAllocation",

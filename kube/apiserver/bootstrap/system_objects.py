@@ -68,7 +68,11 @@ class SystemObjectReconciler:
     async def ensure_endpoints(self) -> None:
         """Writes the endpoints of the `kubernetes` Service. Raises ApiError or StoreError."""
         async with self._lock:
-            alive = (self._address,) if self._leases is None else await self._leases.register_and_list()
+            alive = (
+                (self._address,)
+                if self._leases is None
+                else await self._leases.ensure_lease_and_list_api_servers()
+            )
             await self._bootstrap.ensure_kubernetes_endpoints(
                 alive or (PLACEHOLDER_SERVER_ADDRESS,), tidy=alive != self._alive
             )

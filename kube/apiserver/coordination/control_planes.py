@@ -45,15 +45,15 @@ class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
     predecessors: tuple[str, ...] = ()
     nodes: tuple[tuple[int, int], ...] = ()
 
-    def node_numbers(self) -> list[int]:
+    def assigned_node_indexes(self) -> list[int]:
         return [number for first, last in self.nodes for number in range(first, last + 1)]
 
 
-def to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
+def compress_numbers_to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
     """Compresses numbers into the inclusive ranges used by ``ControlPlaneRegistration.nodes``, preserving
     their order.
 
-    >>> to_ranges([0, 1, 2, 7, 5, 6])
+    >>> compress_numbers_to_ranges([0, 1, 2, 7, 5, 6])
     ((0, 2), (7, 7), (5, 6))
     """
     found: list[tuple[int, int]] = []
@@ -82,15 +82,19 @@ def add_control_plane(
     """
     others = []
     for each in table:
-        kept = [number for number in each.node_numbers() if each.identity in alive or number in existing]
+        kept = [
+            number for number in each.assigned_node_indexes() if each.identity in alive or number in existing
+        ]
         if each is not before and (kept or each.identity in alive):
-            others.append(msgspec.structs.replace(each, nodes=to_ranges(kept)))
-    own = [] if before is None else before.node_numbers()
-    taken = {number for each in others for number in each.node_numbers()}.union(existing, own)
+            others.append(msgspec.structs.replace(each, nodes=compress_numbers_to_ranges(kept)))
+    own = [] if before is None else before.assigned_node_indexes()
+    taken = {number for each in others for number in each.assigned_node_indexes()}.union(existing, own)
     free = (number for number in count() if number not in taken)
     own += [next(free) for _ in range(wanted - len(own))]
     predecessors = () if before is None else (before.identity, *before.predecessors)[:_MAX_PREDECESSORS]
-    return *others, msgspec.structs.replace(new, predecessors=predecessors, nodes=to_ranges(own))
+    return *others, msgspec.structs.replace(
+        new, predecessors=predecessors, nodes=compress_numbers_to_ranges(own)
+    )
 
 
 class ControlPlaneRegistry:

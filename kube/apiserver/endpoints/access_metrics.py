@@ -7,7 +7,7 @@ from typing import Final
 from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.authorization.interface import AuthorizationTimer
 from kube.base.cache import memoize
-from kube.base.clock import Clock, get_stopwatch
+from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.metrics import Histogram, MetricFamily, Metrics, Reading
 
 _BUCKETS: Final = tuple(0.001 * 2**power for power in range(15))
@@ -20,7 +20,7 @@ class AuthnAuthzMetrics:
     """Records the results and durations of authenticating and authorizing HTTP requests."""
 
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
-        self.stopwatch = get_stopwatch(clock)
+        self.stopwatch = get_time_function_for_metrics(clock)
         self._users = metrics.counter(
             "authenticated_user_requests", "Authenticated requests by username category.", ("username",)
         )

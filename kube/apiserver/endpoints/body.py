@@ -17,7 +17,7 @@ from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import MAX_OBJECTS, enforce_body_limits, max_value_count
+from kube.apimachinery.json.body_limits import MAX_OBJECTS, enforce_body_limits, max_json_values_for_update
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.backend.apply import APPLY_PATCH, convert_apply_body_to_json, patch_decode_error
@@ -25,7 +25,7 @@ from kube.apiserver.endpoints.negotiation import parse_patch_type, request_body_
 from kube.apiserver.registry.context import add_warnings
 from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.errors import (
-    conversion_error_message_for_kind,
+    format_wrong_kind_message,
     kind_mismatch_error,
     missing_kind_message,
     split_api_version,
@@ -68,7 +68,7 @@ class BodyReader:
         mode = field_validation or serializer.WARN
         body = data
         data, repeated = await self._to_json(
-            body, content_type, expected.kind, expected.objects.max_objects, stored
+            body, content_type, expected.kind, expected.objects.max_nested_json_objects, stored
         )
         decoded = await offload(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
@@ -123,7 +123,12 @@ class BodyReader:
         return Patch(type=kind, data=data, repeated=repeated)
 
     async def _to_json(
-        self, data: bytes, content_type: str, kind: str, max_objects: int = MAX_OBJECTS, stored: bytes = b""
+        self,
+        data: bytes,
+        content_type: str,
+        kind: str,
+        max_nested_json_objects: int = MAX_OBJECTS,
+        stored: bytes = b"",
     ) -> tuple[bytes, list[str]]:
         """Returns the body as JSON, and any errors about duplicate YAML keys. Raises ApiError 400, 413 or 415."""
         media = request_body_format(content_type)
@@ -136,13 +141,13 @@ class BodyReader:
             elif media == "yaml":
                 async with self._long_yaml:
                     data = await asyncio.to_thread(
-                        yaml_to_json, data, repeated, max_values=max_value_count(stored)
+                        yaml_to_json, data, repeated, max_values=max_json_values_for_update(stored)
                     )
         except serializer.DecodeError as error:
             raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
             raise serializer.unrecognized_body_error(kind, error.answer, data) from None
-        await offload(partial(enforce_body_limits, data, max_objects, stored))
+        await offload(partial(enforce_body_limits, data, max_nested_json_objects, stored))
         return data, repeated
 
     def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.DecodeResult[Any]:
@@ -188,7 +193,7 @@ class BodyReader:
         group, version = split_api_version(api_version)
         if resource is not None and (group, kind) == (expected.group, expected.kind):
             return _wrong_version_error(api_version, expected)
-        why = conversion_error_message_for_kind(
+        why = format_wrong_kind_message(
             api_version, kind, expected.group, expected.kind, known=resource is not None
         )
         return serializer.undecodable_body_error(kind, version, expected.kind, why)
@@ -196,7 +201,7 @@ class BodyReader:
 
 def _protobuf_to_json(data: bytes, stored: bytes) -> bytes:
     charge_loop_work_budget(len(data))
-    return protobuf.protobuf_to_json(data, max_value_count(stored))
+    return protobuf.protobuf_to_json(data, max_json_values_for_update(stored))
 
 
 def _decode_delete_options(data: bytes) -> DeleteOptions:

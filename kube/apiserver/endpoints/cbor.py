@@ -62,14 +62,14 @@ async def encode_response(response: HandlerResponse) -> None:
 
 def json_to_cbor(document: bytes) -> bytes:
     charge_loop_work_budget(len(document))
-    return _SELF_DESCRIBED + cbor2.dumps(_with_byte_strings(parse_json(document)), canonical=True)
+    return _SELF_DESCRIBED + cbor2.dumps(_encode_strings_as_bytes(parse_json(document)), canonical=True)
 
 
-def _with_byte_strings(value: Any) -> Any:
+def _encode_strings_as_bytes(value: Any) -> Any:
     if isinstance(value, dict):
-        return dict(zip(map(str.encode, value), map(_with_byte_strings, value.values()), strict=True))
+        return dict(zip(map(str.encode, value), map(_encode_strings_as_bytes, value.values()), strict=True))
     if isinstance(value, list):
-        return list(map(_with_byte_strings, value))
+        return list(map(_encode_strings_as_bytes, value))
     return value.encode() if isinstance(value, str) else value
 
 

@@ -17,7 +17,11 @@ from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import ListMeta, ShardInfo, Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation, metadata_mismatch_error
+from kube.apiserver.endpoints.negotiation import (
+    PLAIN_JSON,
+    ResponseRepresentation,
+    wrong_partial_metadata_kind_error,
+)
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
@@ -171,7 +175,7 @@ def _encode_object(
     if form.transform == "PartialObjectMetadata":
         return encode_document(encode(partial_metadata(obj, f"{META_GROUP}/{form.version}")), form)
     if form.transform:
-        raise metadata_mismatch_error(
+        raise wrong_partial_metadata_kind_error(
             list_wanted=True, kind=_go_type_name(resource, obj.kind, "Unstructured")
         )
     if form.media == "protobuf":
@@ -243,7 +247,7 @@ def _prepare_list_encoding(
         case "Table":
             maker = TableBuilder(printer_for_list(resource.printer, entries), include, form.version)
             return encode(maker.build_header(metadata)), lambda entry: encode(
-                maker.build_entry_row(entry, now)
+                maker.build_row_for_stored_object(entry, now)
             )
         case "PartialObjectMetadataList":
             version = f"{META_GROUP}/{form.version}"
@@ -260,7 +264,7 @@ def _prepare_list_encoding(
             skip = len(type_meta_prefix(resource)) - 1
             return encode(head), lambda entry: b"{" + entry.encoded[skip + 1 :]
         case _:
-            raise metadata_mismatch_error(
+            raise wrong_partial_metadata_kind_error(
                 list_wanted=False, kind=_go_type_name(resource, resource.list_kind, "UnstructuredList")
             )
 

@@ -185,7 +185,7 @@ class FilterChain:
             None if "APIResponseCompression" in features else _prevent_compression,
             None if auditor is None else partial(_audit_response, auditor),
             self._respond_in_cbor if has_cbor else None,
-            self._handle_errors,
+            self._convert_errors_to_responses,
             self._apply_timeout,
             self._authenticate,
             None if auditor is None else partial(_begin_audit_record, auditor),
@@ -211,7 +211,7 @@ class FilterChain:
         exchange = RequestState(
             request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
         )
-        with because(self._causes.new_root(f"{request.method} {request.path}")):
+        with because(self._causes.create_root_cause(f"{request.method} {request.path}")):
             response = await self._chain(exchange)
         response.headers += exchange.headers
         if exchange.warnings:
@@ -243,7 +243,7 @@ class FilterChain:
             )
         return response
 
-    async def _handle_errors(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    async def _convert_errors_to_responses(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Converts every exception to a response, usually a Status."""
         request, info = exchange.request, exchange.info
         try:
@@ -329,7 +329,7 @@ class FilterChain:
         finally:
             self._flows.release_seat(flow, waiter, self._clock.monotonic() - started)
         if isinstance(response, HttpResponse) and isinstance(response.body, Iterator):
-            response.body = self._flows.meter_response_chunks(flow, response.body)
+            response.body = self._flows.count_chunks_toward_work_limit(flow, response.body)
         return response
 
     async def _limit_in_flight(
@@ -358,7 +358,7 @@ class FilterChain:
         return await inner(exchange)
 
     async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        if self._serves_objects(exchange):
+        if self._is_local_api_object_request(exchange):
             cbor.negotiate(exchange.request)
         response = await inner(exchange)
         if exchange.request.transcode is not None:
@@ -366,11 +366,11 @@ class FilterChain:
         return response
 
     async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        if self._serves_objects(exchange):
+        if self._is_local_api_object_request(exchange):
             await cbor.decode_body(exchange.request)
         return await inner(exchange)
 
-    def _serves_objects(self, exchange: RequestState) -> bool:
+    def _is_local_api_object_request(self, exchange: RequestState) -> bool:
         """Returns whether this server itself decodes and encodes the API objects of the request."""
         info = exchange.info
         root, group, version, *_ = (*info.path.strip("/").split("/"), "", "")

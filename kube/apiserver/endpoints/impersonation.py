@@ -60,7 +60,7 @@ class _ImpersonationMode(Struct, frozen=True):
         return f"impersonate:{self.name}" if self.name else "impersonate"
 
 
-def _is_impersonating_bound_node(wanted: UserInfo, caller: UserInfo) -> bool:
+def _is_impersonating_own_node(wanted: UserInfo, caller: UserInfo) -> bool:
     """Returns whether a service account is impersonating the node that its token is bound to."""
     is_account = _parse_service_account_username(caller.username) is not None
     node = _parse_node_username(wanted.username)
@@ -73,7 +73,7 @@ def _is_impersonating_bound_node(wanted: UserInfo, caller: UserInfo) -> bool:
 
 
 _MODES: Final = (
-    _ImpersonationMode("associated-node", _is_impersonating_bound_node),
+    _ImpersonationMode("associated-node", _is_impersonating_own_node),
     _ImpersonationMode(
         "arbitrary-node",
         lambda wanted, _: _has_only_username(wanted) and bool(_parse_node_username(wanted.username)),
@@ -129,7 +129,7 @@ class Impersonator:
             error = bad_request(
                 f"requested {_format_user_as_go(wanted)} without impersonating a user name"
                 if self._is_constrained
-                else f"requested {_format_references_as_go(wanted)} without impersonating a user"
+                else f"requested {_format_groups_and_extras_like_go(wanted)} without impersonating a user"
             )
             raise AuthorizationDeniedError(error.code, error.reason, error.message)
         if not self._is_constrained:
@@ -210,7 +210,7 @@ def _required_permissions(
         yield asked
     for key, values in wanted.extra.items():
         asked = replace(extended, resource="userextras", subresource=key)
-        if mode.name and (why := _validate_extra(key, values)):
+        if mode.name and (why := _validate_user_extra_entry(key, values)):
             raise build_forbidden_error(replace(asked, subresource=""), why)
         for value in values:
             yield replace(asked, name=value)
@@ -218,7 +218,7 @@ def _required_permissions(
         yield from uids
 
 
-def _validate_extra(key: str, values: tuple[str, ...]) -> str:
+def _validate_user_extra_entry(key: str, values: tuple[str, ...]) -> str:
     """Returns why an extra key or value is invalid for constrained impersonation, or "" if it is valid."""
     domain, slash, rest = key.partition("/")
     if not key:
@@ -257,7 +257,7 @@ def _parse_service_account_username(name: str) -> tuple[str, str] | None:
     return (namespace, account) if colon and namespace and account and ":" not in account else None
 
 
-def _format_references_as_go(user: UserInfo) -> str:
+def _format_groups_and_extras_like_go(user: UserInfo) -> str:
     """Formats the groups, extras and UID as Go's ``%v`` prints a list of ObjectReferences."""
     version = f"{_AUTHENTICATION_API_GROUP}/v1"
     found = [("Group", name, "", "") for name in user.groups]

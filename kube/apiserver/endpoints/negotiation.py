@@ -120,13 +120,13 @@ def _find_representation(
     for clause in parse_accept(accept):
         for media_type in offered:
             if clause.matches(media_type):
-                found = _representation_for_range(clause, media_type, transforms)
+                found = _format_for_accept_clause(clause, media_type, transforms)
                 if found is not None:
                     return found
     return None
 
 
-def _representation_for_range(
+def _format_for_accept_clause(
     clause: _MediaRange, media_type: str, transforms: bool
 ) -> ResponseRepresentation | None:
     given = dict(clause.parameters)
@@ -224,7 +224,7 @@ def parse_media_type(content_type: str) -> str:
     return content_type.partition(";")[0].strip().lower()
 
 
-def metadata_mismatch_error(list_wanted: bool, kind: str) -> ApiError:
+def wrong_partial_metadata_kind_error(list_wanted: bool, kind: str) -> ApiError:
     """Returns the 406 error for requesting a single object as PartialObjectMetadataList, or a list as
     PartialObjectMetadata.
     """

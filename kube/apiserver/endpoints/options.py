@@ -46,7 +46,7 @@ def parse_options(verb: str, query: Query, features: EnabledFeatureGates = LATES
     """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or 422."""
     if not query:
         return NO_OPTIONS
-    return _make_list_parser(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
+    return _make_list_options_parser(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
 
 
 def validate_and_default_options(
@@ -59,13 +59,13 @@ def validate_and_default_options(
         _raise_if_invalid(
             "ListOptions",
             collect_errors(
-                _validate_watch if verb == "watch" else _validate_list, options, features=features
+                _validate_watch_options if verb == "watch" else _validate_list, options, features=features
             ),
         )
     elif manager := options.field_manager:
         _raise_if_invalid(
             f"{verb.capitalize()}Options",
-            collect_errors(_validate_write, manager, (), options.field_validation),
+            collect_errors(_validate_write_options, manager, (), options.field_validation),
         )
     return _with_watch_defaults(options) if verb == "watch" and "WatchList" in features else options
 
@@ -94,7 +94,9 @@ def _parse_get_options(query: Query) -> RequestOptions:
     return RequestOptions(resource_version=_parse_resource_version(query))
 
 
-def _make_list_parser(verb: str, features: EnabledFeatureGates = LATEST) -> Callable[[Query], RequestOptions]:
+def _make_list_options_parser(
+    verb: str, features: EnabledFeatureGates = LATEST
+) -> Callable[[Query], RequestOptions]:
     """Returns the query parser for list, watch or deletecollection."""
 
     def parse(query: Query) -> RequestOptions:
@@ -129,7 +131,7 @@ def _make_write_options_parser(kind: str) -> Callable[[Query], RequestOptions]:
         dry_run = tuple(query.get("dryRun", ()))
         manager = first_query_value(query, "fieldManager")
         validation = first_query_value(query, "fieldValidation")
-        errors = collect_errors(_validate_write, manager, dry_run, validation)
+        errors = collect_errors(_validate_write_options, manager, dry_run, validation)
         force = _parse_bool(query, "force") if kind == "PatchOptions" else None
         _raise_if_invalid(kind, errors)
         return RequestOptions(
@@ -169,7 +171,7 @@ def _validate_list(options: RequestOptions, field: Field) -> None:
         field.child("sendInitialEvents").forbidden("sendInitialEvents is forbidden for list")
 
 
-def _validate_watch(options: RequestOptions, field: Field) -> None:
+def _validate_watch_options(options: RequestOptions, field: Field) -> None:
     at, match = field.child("resourceVersionMatch"), options.resource_version_match
     if options.send_initial_events is not None and match != NOT_OLDER_THAN:
         at.forbidden(f"sendInitialEvents requires setting resourceVersionMatch to {NOT_OLDER_THAN}")
@@ -184,7 +186,7 @@ def _validate_watch(options: RequestOptions, field: Field) -> None:
             at.forbidden(_MATCH_WITH_CONTINUE_MESSAGE)
 
 
-def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:
+def _validate_write_options(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:
     # Skip the other checks for an overlong field manager, because their error messages would quote all of it.
     if len(manager.encode()) > MAX_FIELD_MANAGER:
         field.child("fieldManager").too_long(MAX_FIELD_MANAGER)
@@ -197,7 +199,7 @@ def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, fie
 
 _PARSERS: Final[dict[str, Callable[[Query], RequestOptions]]] = {
     "get": _parse_get_options,
-    "list": _make_list_parser("list"),
+    "list": _make_list_options_parser("list"),
     "create": _make_write_options_parser("CreateOptions"),
     "update": _make_write_options_parser("UpdateOptions"),
     "patch": _make_write_options_parser("PatchOptions"),

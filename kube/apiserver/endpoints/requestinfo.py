@@ -150,7 +150,7 @@ def find_route(info: RequestInfo, table: ResourceTable) -> ResourceRoute:
     if resource is None or not _matches_scope(info, resource):
         raise not_found_error()
     if not info.subresource:
-        if info.verb not in resource.verbs or not _name_matches_verb(info, resource):
+        if info.verb not in resource.verbs or not _is_name_presence_valid_for_verb(info, resource):
             raise (
                 _unsupported_verb_error(info, resource)
                 if _is_path_served(info, resource)
@@ -200,7 +200,7 @@ def _is_path_served(info: RequestInfo, resource: Resource) -> bool:
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs
 
 
-def _name_matches_verb(info: RequestInfo, resource: Resource) -> bool:
+def _is_name_presence_valid_for_verb(info: RequestInfo, resource: Resource) -> bool:
     """Returns whether the path includes an object name when the verb requires one, and omits it for create."""
     if info.method == "HEAD":
         return resource.is_custom

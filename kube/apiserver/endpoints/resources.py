@@ -18,7 +18,7 @@ from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.encoding import encode_for_audit, encode_result
 from kube.apiserver.endpoints.negotiation import ResponseRepresentation, apply_pretty_option, negotiate
 from kube.apiserver.endpoints.options import field_manager_from_user_agent, parse_options
-from kube.apiserver.endpoints.pods.connections import ConnectionHandler
+from kube.apiserver.endpoints.pods.connections import PodConnectHandler
 from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute
 from kube.apiserver.endpoints.tables import parse_include_object, sort_for_table
 from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
@@ -59,7 +59,7 @@ class ResourceRequestHandler:
         backend: DirectBackend,
         bodies: BodyReader,
         clock: Clock,
-        connections: ConnectionHandler,
+        connections: PodConnectHandler,
         metrics: Metrics,
         *,
         tracer: Tracer | None = None,

@@ -73,7 +73,7 @@ class TableBuilder:
         cells, conditions = printer.cells(printed, now), printer.conditions(printed)
         return TableRow(cells=cells, conditions=conditions, object=self._encode_row_object(obj, encoded))
 
-    def build_entry_row(self, entry: StoredObjectVersion, now: float) -> TableRow:
+    def build_row_for_stored_object(self, entry: StoredObjectVersion, now: float) -> TableRow:
         return self.build_row(entry.object, entry.encoded if self._include == "Object" else None, now)
 
     def _encode_row_object(self, obj: Any, encoded: bytes | None) -> Raw:

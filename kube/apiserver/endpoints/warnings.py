@@ -17,7 +17,9 @@ _ESCAPES: Final = str.maketrans({"\\": "\\\\", '"': '\\"'})
 
 
 def warning_headers(texts: Iterable[str]) -> list[tuple[str, str]]:
-    wanted = list(dict.fromkeys(islice(filter(_is_sendable, texts), _MAX_TOTAL_CHARACTERS + 1)))
+    wanted = list(
+        dict.fromkeys(islice(filter(_is_valid_warning_header_text, texts), _MAX_TOTAL_CHARACTERS + 1))
+    )
     if sum(map(len, wanted)) > _MAX_TOTAL_CHARACTERS:
         wanted = [text[:_TRUNCATED_WARNING_LENGTH] for text in wanted]
     headers: list[tuple[str, str]] = []
@@ -30,6 +32,6 @@ def warning_headers(texts: Iterable[str]) -> list[tuple[str, str]]:
     return headers
 
 
-def _is_sendable(text: str) -> bool:
+def _is_valid_warning_header_text(text: str) -> bool:
     """Returns whether a warning can be sent in a header. Like upstream, this rejects control characters."""
     return text != "" and _CONTROL_CHARACTER.search(text) is None

@@ -206,7 +206,7 @@ class WatchFlusher:
         self._next.append(stream)
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._start_flush_round)
+            asyncio.get_running_loop().call_soon(self._start_flushing_queued_streams)
 
     def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be sent before the response to this request.
@@ -223,7 +223,7 @@ class WatchFlusher:
                 stream.flush()
             await asyncio.sleep(0)  # let uvloop send the events now, or the response could overtake them
 
-    def _start_flush_round(self) -> None:
+    def _start_flushing_queued_streams(self) -> None:
         self._due.extend(self._next)
         self._next.clear()
         self._spent = 0.0
@@ -249,7 +249,7 @@ class WatchFlusher:
         self._last.clear()
         if self._next:
             rest = self._spent if self._spent >= _PAUSE_THRESHOLD_SECONDS else 0.0
-            loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flush_round)
+            loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flushing_queued_streams)
         else:
             self._scheduled = False
 
@@ -308,7 +308,7 @@ class WatchStream:
         self._pending.extend(events)
         if self._live and (
             len(self._pending) - self._initial > MAX_PENDING
-            or self._limit.add_and_check_exceeded(waiting, events)
+            or self._limit.add_items_and_check_over_limit(waiting, events)
         ):
             self._drop_slow_client()
             return False

@@ -109,7 +109,7 @@ class FlowController:
         levels, schemas = await self._levels.list(), await self._schemas.list()
         if self._read[0] is not levels or self._read[1] is not schemas:
             self._read = (levels, schemas)
-            self._apply_levels_and_schemas(levels, schemas)
+            self._load_flow_control_config(levels, schemas)
         flow = self._flows.get(request)
         if flow is None:
             flow = self._flows[request] = self._classify(request)
@@ -125,7 +125,7 @@ class FlowController:
         level = priority_level_name(schema)
         return Flow(schema, self._by_name[level], by, self._metrics.for_schema(level, schema.metadata.name))
 
-    def _apply_levels_and_schemas(
+    def _load_flow_control_config(
         self, levels: Sequence[PriorityLevelConfiguration], schemas: Sequence[FlowSchema]
     ) -> None:
         names = {level.metadata.name for level in levels}
@@ -163,7 +163,7 @@ class FlowController:
             self._schedule_work_counter_reset()
         return waiter
 
-    def meter_response_chunks(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
+    def count_chunks_toward_work_limit(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
         """Yields the chunks of a long response, and counts each toward the priority level's work limit. The
         request holds no seat while it sends them, because a stalled client would keep the seat forever.
         """
@@ -180,7 +180,7 @@ class FlowController:
 
     def _reset_work_counters(self) -> None:
         self._is_turn_scheduled = False
-        if self._seats.start_event_loop_iteration():
+        if self._seats.reset_work_and_admit_waiters():
             self._schedule_work_counter_reset()
 
     def release_seat(self, flow: Flow, waiter: QueuedRequest | None, seconds: float) -> None:

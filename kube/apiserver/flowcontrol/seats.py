@@ -129,7 +129,7 @@ class SeatAllocator:
         if self._is_crowded:
             self._grant_seats_to_waiters()
 
-    def start_event_loop_iteration(self) -> bool:
+    def reset_work_and_admit_waiters(self) -> bool:
         """Resets each level's work count for a new event loop iteration, and admits waiting requests. Returns
         whether any level has already used part of its new work limit.
         """

@@ -328,7 +328,7 @@ class Connection(asyncio.Protocol):
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
                     response: HandlerResponse = text_response(status, _status_text(status))
                 else:
-                    await request.decode_long_target()
+                    await request.parse_long_url_in_thread()
                     response = await self.shared.handler(request)
                 if self._is_http_1_0 or not request.complete:
                     self._parser = None
@@ -381,7 +381,7 @@ class Connection(asyncio.Protocol):
             body, pieces = await _peek_body(body)
         if request.method == "HEAD" or old:
             if pieces is not None:
-                body = b"".join([await _resolve_chunk(piece) for piece in pieces])
+                body = b"".join([await _compute_chunk_bytes(piece) for piece in pieces])
         elif pieces is not None or len(body) > GZIP_THRESHOLD_BYTES:
             gzipped = accepts_gzip(request.header("Accept-Encoding"))
             if pieces is None and gzipped:
@@ -420,7 +420,7 @@ class Connection(asyncio.Protocol):
             response.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
         self.write(self._encode_response_head(response, None))
         for piece in pieces:
-            data = await _resolve_chunk(piece)
+            data = await _compute_chunk_bytes(piece)
             if packer is not None:
                 data = packer.compress(data)
             if data:
@@ -566,7 +566,7 @@ def _status_text(status: HTTPStatus) -> str:
     return f"{status.value} {status.phrase}"
 
 
-async def _resolve_chunk(piece: Piece) -> bytes:
+async def _compute_chunk_bytes(piece: Piece) -> bytes:
     return piece if isinstance(piece, bytes) else await offload(piece)
 
 
@@ -574,7 +574,7 @@ async def _peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | 
     """Returns (body, None) if the body is a single chunk, otherwise (b"", an iterator over all chunks)."""
     first = b""
     for piece in pieces:
-        if first := await _resolve_chunk(piece):
+        if first := await _compute_chunk_bytes(piece):
             break
         await asyncio.sleep(0)
     second = next(pieces, None)

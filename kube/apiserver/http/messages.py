@@ -140,7 +140,7 @@ class HttpRequest:
         finally:
             self.ends_with_client = False
 
-    async def decode_long_target(self) -> None:
+    async def parse_long_url_in_thread(self) -> None:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _MAX_TARGET_BYTES_ON_LOOP:
             self.path, self.query = await offload(partial(split_target, self.target))

@@ -63,7 +63,7 @@ class CrdStrategy(Strategy):
             else obj
         )
 
-    def has_non_finalizer_removal_block(self, obj: CustomResourceDefinition) -> bool:
+    def must_keep_even_without_finalizers(self, obj: CustomResourceDefinition) -> bool:
         """Returns True until the CRD is marked for deletion, so that the first DELETE never removes it."""
         return obj.metadata.deletion_timestamp is None
 

@@ -57,7 +57,7 @@ def validate_delete_options(options: DeleteOptions) -> list[FieldError]:
     if options.ignore_store_read_error_with_cluster_breaking_potential:
         unsafe = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
         others = ("propagation_policy", "orphan_dependents", "grace_period_seconds", "preconditions")
-        for at, _ in Field().non_null_members(options, *others):
+        for at, _ in Field().non_null_attributes_with_paths(options, *others):
             errors.append(field.invalid(unsafe, True, f"cannot be set together with .{at}"))
     return errors
 
@@ -113,10 +113,10 @@ def plan_deletion_step(
         if wanted is None or wanted >= held:
             return NextDeletionAction("wait", obj, options)
         marked = _with_grace_period(obj, to_seconds(meta.deletion_timestamp) - held + wanted, wanted)
-    elif strategy.has_non_finalizer_removal_block(obj):
+    elif strategy.must_keep_even_without_finalizers(obj):
         return NextDeletionAction("wait", obj, options)
     finalizers = compute_deletion_finalizers(strategy, meta, options)
-    keeps = bool(finalizers) or strategy.has_non_finalizer_removal_block(obj)
+    keeps = bool(finalizers) or strategy.must_keep_even_without_finalizers(obj)
     if marked is obj and not keeps:
         return NextDeletionAction("remove", obj, options)
     is_graceful = marked is not obj
@@ -139,7 +139,9 @@ def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
     return replace(obj, metadata=marked)
 
 
-def _policy_finalizer(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> str | None:
+def _finalizer_for_propagation_policy(
+    strategy: Strategy, meta: ObjectMeta, options: DeleteOptions
+) -> str | None:
     """Returns the finalizer for the propagation policy, taken from the options, the object's finalizers or
     the kind's default, in that order.
     """
@@ -158,7 +160,7 @@ def compute_deletion_finalizers(
 ) -> tuple[str, ...]:
     """The object's finalizers after applying the propagation policy."""
     kept = [name for name in meta.finalizers if name not in (FINALIZER_ORPHAN, FINALIZER_FOREGROUND)]
-    wanted = _policy_finalizer(strategy, meta, options)
+    wanted = _finalizer_for_propagation_policy(strategy, meta, options)
     if wanted is not None and strategy.resource.garbage_collection != "Unsupported":
         kept.append(wanted)
     return meta.finalizers if sorted(kept) == sorted(meta.finalizers) else tuple(kept)

@@ -18,9 +18,7 @@ def split_api_version(api_version: str) -> tuple[str, str]:
     return (group, version) if slash else ("", group)
 
 
-def conversion_error_message_for_kind(
-    api_version: str, kind: str, group: str, wanted: str, *, known: bool
-) -> str:
+def format_wrong_kind_message(api_version: str, kind: str, group: str, wanted: str, *, known: bool) -> str:
     """Returns upstream's message for an object whose ``kind`` cannot be converted to the ``wanted`` kind.
     ``known`` says whether ``kind`` is served at all.
     """

@@ -42,7 +42,7 @@ class NamespaceStrategy(Strategy):
             return obj
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
-    def has_non_finalizer_removal_block(self, obj: Namespace) -> bool:
+    def must_keep_even_without_finalizers(self, obj: Namespace) -> bool:
         """A namespace is only removed once it has been marked for deletion and ``spec.finalizers`` is
         empty.
         """

@@ -79,13 +79,13 @@ def reset_fields_filter(resource: Resource, subresource: str, features: EnabledF
     if key in _WRITABLE_FIELD_PATTERNS:
         return partial(_keep_matching_fields, _WRITABLE_FIELD_PATTERNS[key])
     if key == ("servicecidrs.networking.k8s.io", "") and "ServiceCIDRStatusFieldWiping" not in features:
-        return identity_field_filter
+        return keep_all_fields
     excluded = _RESET_FIELD_OVERRIDES.get(key)
     if excluded is None:
         if subresource == "status":
             excluded = frozenset((_SPEC,) if key[0] in _STATUS_MAY_CHANGE_METADATA else (_SPEC, _METADATA))
         elif subresource or resource.subresource("status") is None:
-            return identity_field_filter
+            return keep_all_fields
         else:
             excluded = frozenset((_STATUS,))
     return partial(_exclude_fields, excluded)
@@ -107,7 +107,7 @@ def metadata_for_status_update(resource: Resource, new: ObjectMeta, old: ObjectM
     )
 
 
-def identity_field_filter(fields: FieldSet) -> FieldSet:
+def keep_all_fields(fields: FieldSet) -> FieldSet:
     """A filter that keeps all fields."""
     return fields
 

@@ -104,7 +104,7 @@ class SelectorCompiler:
             return Selection(namespace=namespace) if namespace else EVERYTHING
         terms = self._parse_field_terms(name, field_selector)
         by_label = self._compile_label_filter(label_selector)
-        namespace, name, terms = self._extract_key_terms(namespace, terms)
+        namespace, name, terms = self._extract_namespace_and_name(namespace, terms)
         index: tuple[str, str] | None = None
         rest = terms
         for term in terms:
@@ -147,7 +147,7 @@ class SelectorCompiler:
         matches = selector.matches
         return lambda obj: matches(obj.metadata.labels)
 
-    def _extract_key_terms(
+    def _extract_namespace_and_name(
         self, namespace: str, terms: tuple[fields.FieldRequirement, ...]
     ) -> tuple[str, str, tuple[fields.FieldRequirement, ...]]:
         """Returns the namespace and name that the field selector requires, if any, and the selector's

@@ -30,7 +30,7 @@ def restrict_to_shard(selection: Selection, text: str) -> Selection:
     """
     charge_loop_work_budget(_COST_PER_CHAR * len(text))
     try:
-        ranges = list(_iter_ranges(parse(text)))
+        ranges = list(_iter_shard_ranges(parse(text)))
     except (CompileError, ValueError) as error:
         raise ApiError(500, "", f"invalid shard selector: {error}") from None
     path = ranges[0][0]
@@ -54,16 +54,16 @@ def restrict_to_shard(selection: Selection, text: str) -> Selection:
     )
 
 
-def _iter_ranges(node: tree.Node) -> Iterator[tuple[str, str, str]]:
+def _iter_shard_ranges(node: tree.Node) -> Iterator[tuple[str, str, str]]:
     """Yields the field, start and end of each ``shardRange`` call. Raises ValueError."""
     match node:
         case tree.Call(function="_||_"):
             for each in node.arguments:
-                yield from _iter_ranges(each)
+                yield from _iter_shard_ranges(each)
         case tree.Call(function="shardRange", arguments=[field, first, last]):
             if (path := _format_path(field)) not in _FIELDS:
                 raise ValueError(f"unsupported field path {quote(path)}; supported: {', '.join(_FIELDS)}")
-            start, end = _read_bound(first, "hexStart"), _read_bound(last, "hexEnd")
+            start, end = _parse_shard_range_bound(first, "hexStart"), _parse_shard_range_bound(last, "hexEnd")
             if int(start, 16) >= int(end, 16):
                 raise ValueError(f"shard range start {start} must be less than end {end}")
             yield path, start, end
@@ -79,7 +79,7 @@ def _format_path(node: tree.Node) -> str:
     return node.name if isinstance(node, tree.Identifier) else ""
 
 
-def _read_bound(node: tree.Node, name: str) -> str:
+def _parse_shard_range_bound(node: tree.Node, name: str) -> str:
     if isinstance(node, tree.Literal) and isinstance(node.value, str) and _BOUND.fullmatch(node.value):
         return node.value
     raise ValueError(f"{name} must be a 0x-prefixed 16-digit hex value, or '0x10000000000000000'")

@@ -260,7 +260,7 @@ class Store:
         finalizers = new.metadata.finalizers
         if faults or (finalizers and finalizers != old.metadata.finalizers):
             faults = strategy.select_update_blocking_errors(
-                ctx, strategy.with_metadata_errors(ctx, faults, new, old), old
+                ctx, strategy.prepend_metadata_errors(ctx, faults, new, old), old
             )
         if faults:
             raise errors.invalid(self._group_kind, new.metadata.name, faults)
@@ -278,7 +278,7 @@ class Store:
         is_over = (
             old is not None
             and update_completes_deletion(new.metadata, old.metadata)
-            and not self.strategy.has_non_finalizer_removal_block(new)
+            and not self.strategy.must_keep_even_without_finalizers(new)
         )
         try:
             entry = await (update.delete() if is_over else update.write(new))

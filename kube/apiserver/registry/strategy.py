@@ -86,9 +86,9 @@ class Strategy:
         None on create.
         """
 
-    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
-        """Allocates values such as a cluster IP or node port, and returns the object with them filled in.
-        Raises ApiError.
+    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+        """Runs before the write is validated, and returns the object to write. A Service gets its cluster IP
+        and node ports here. Raises ApiError.
 
         Appends callbacks to ``undo`` that release these values if the object is not written.
         """
@@ -155,7 +155,7 @@ class Strategy:
         inherited = self.validate(ctx, old)
         return [fault for fault in faults if fault not in inherited]
 
-    def with_metadata_errors(
+    def prepend_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
         """Returns the generic metadata errors, followed by the kind-specific errors in ``faults``. As in
@@ -187,7 +187,7 @@ class Strategy:
         # that error.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
-        known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
+        known = self.prepend_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [
             each
             for each in faults
@@ -218,7 +218,7 @@ class Strategy:
         """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful deletion."""
         return None
 
-    def has_non_finalizer_removal_block(self, obj: Any) -> bool:
+    def must_keep_even_without_finalizers(self, obj: Any) -> bool:
         """Returns whether a deleted object must stay in storage for a reason other than metadata.finalizers."""
         return False
 
@@ -272,8 +272,8 @@ class StatusStrategy(Strategy):
     def canonicalize(self, obj: Any) -> Any:
         return self.parent.canonicalize(obj)
 
-    def has_non_finalizer_removal_block(self, obj: Any) -> bool:
-        return self.parent.has_non_finalizer_removal_block(obj)
+    def must_keep_even_without_finalizers(self, obj: Any) -> bool:
+        return self.parent.must_keep_even_without_finalizers(obj)
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
         await self.parent.after_delete(ctx, obj)

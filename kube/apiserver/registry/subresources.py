@@ -15,7 +15,11 @@ from kube.api.validation_base.metadata import validate_object_meta
 from kube.apimachinery import labels
 from kube.apimachinery.errors import conflict, invalid
 from kube.apimachinery.managedfields.fieldsets import Path
-from kube.apimachinery.managedfields.scale import REPLICAS, to_parent_entries, to_scale_entries
+from kube.apimachinery.managedfields.scale import (
+    REPLICAS,
+    managed_fields_after_scale_write,
+    managed_fields_for_scale,
+)
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, Preconditions
 from kube.apimachinery.names import name_is_dns_subdomain
 from kube.apiserver.registry.context import Context
@@ -61,7 +65,7 @@ class ScaleRest:
     def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:
         """Builds the Scale of a stored object, with managedFields that show who owns the replica count."""
         paths = {ctx.resource.api_version: self.replicas_path(ctx)}
-        managers = to_scale_entries(stored.object.metadata.managed_fields, paths)
+        managers = managed_fields_for_scale(stored.object.metadata.managed_fields, paths)
         return StoredObjectVersion(
             stored.key, stored.revision, with_managed_fields(self.get_scale(ctx, stored.object), managers)
         )
@@ -77,7 +81,7 @@ class ScaleRest:
         meta = replace(
             old.metadata,  # keep the old resourceVersion if the Scale has none, since some kinds require one
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,
-            managed_fields=to_parent_entries(
+            managed_fields=managed_fields_after_scale_write(
                 old.metadata.managed_fields, scale.metadata.managed_fields, version, paths
             ),
         )

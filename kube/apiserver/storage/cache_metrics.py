@@ -9,7 +9,7 @@ from kube.apiserver.storage.watch_cache import MAX_HISTORY
 from kube.base.metrics import Metrics, Reading
 
 
-class CacheCounts(Struct, frozen=True, kw_only=True):
+class WatchCacheStats(Struct, frozen=True, kw_only=True):
     """A snapshot of the counters of a watch cache and its storage, taken when metrics are scraped."""
 
     revision: int
@@ -28,13 +28,13 @@ class CacheCounts(Struct, frozen=True, kw_only=True):
     stored_returned: int
 
 
-class CacheCountsSource(Protocol):
+class WatchCacheStatsProvider(Protocol):
     @property
-    def counts(self) -> CacheCounts: ...
+    def counts(self) -> WatchCacheStats: ...
 
 
 _LABELS: Final = ("group", "resource")
-_PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] = {
+_PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[WatchCacheStats], float]]]] = {
     "apiserver_cache_list_returned_objects_total": (
         "counter", "Objects in lists from the cache.", lambda counts: counts.returned
     ),
@@ -76,15 +76,15 @@ _PER_INDEX_METRICS: Final = {
 }
 
 
-def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], CacheCountsSource]) -> None:
+def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], WatchCacheStatsProvider]) -> None:
     """Registers metrics for ``caches``, a live mapping keyed by group and resource. Caches that never started
     are skipped.
     """
 
-    def collect_counts() -> list[tuple[tuple[str, str], CacheCounts]]:
+    def collect_counts() -> list[tuple[tuple[str, str], WatchCacheStats]]:
         return [(name, counts) for name, cache in caches.items() if (counts := cache.counts).starts]
 
-    def build_cache_metric_reader(value: Callable[[CacheCounts], float]) -> Callable[[], Reading]:
+    def build_cache_metric_reader(value: Callable[[WatchCacheStats], float]) -> Callable[[], Reading]:
         return lambda: [(name, value(counts)) for name, counts in collect_counts()]
 
     def build_per_index_metric_reader(part: int) -> Callable[[], Reading]:

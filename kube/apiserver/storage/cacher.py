@@ -19,7 +19,7 @@ from kube.apimachinery.errors import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage import continue_token
-from kube.apiserver.storage.cache_metrics import CacheCounts
+from kube.apiserver.storage.cache_metrics import WatchCacheStats
 from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError
 from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import (
@@ -116,7 +116,7 @@ class Cacher:
     @property
     def ready(self) -> bool:
         """Whether the cache has an active watch on the store."""
-        return self._follower.is_following
+        return self._follower.is_watching_store
 
     @property
     def is_cache_populated(self) -> bool:
@@ -141,7 +141,9 @@ class Cacher:
         self, field: str, value: str, namespace: str = ""
     ) -> Sequence[StoredObjectVersion]:
         """Returns the cached entries whose indexed ``field`` equals ``value``."""
-        found, _ = self._cache.find_candidates(Selection(namespace=namespace, index=(field, value)))
+        found, _ = self._cache.find_candidate_entries_by_index(
+            Selection(namespace=namespace, index=(field, value))
+        )
         return found
 
     def peek_by_namespaced_name(self, path: str) -> StoredObjectVersion | None:
@@ -149,9 +151,9 @@ class Cacher:
         return self._cache.get(self._cache.prefix + path.encode())
 
     @property
-    def counts(self) -> CacheCounts:
+    def counts(self) -> WatchCacheStats:
         cache, storage = self._cache, self._storage
-        return CacheCounts(
+        return WatchCacheStats(
             revision=cache.revision,
             starts=cache.starts,
             loaded=cache.loaded,
@@ -242,7 +244,7 @@ class Cacher:
         await self.start()
         asked = continue_token.parse_watch_or_get_revision(options.resource_version)
         await self._follower.wait_for_revision(
-            asked or (await self._storage.current_revision() if options.is_fresh else 0)
+            asked or (await self._storage.current_revision() if options.requires_latest_state else 0)
         )
         self._follower.raise_if_closed()
         watcher = self._watchers.add(sink, options.selection, bookmarks=options.bookmarks)
@@ -280,7 +282,7 @@ class Cacher:
         self, selection: Selection, *, is_list: bool = False
     ) -> Sequence[StoredObjectVersion]:
         """Returns the cached entries that match the selection. Yields to the event loop while filtering a large set."""
-        found, matches = self._cache.find_candidates(selection)
+        found, matches = self._cache.find_candidate_entries_by_index(selection)
         if is_list:
             index = f"f:{selection.index[0]}" if selection.index is not None else ""
             lists, fetched = self._lists.get(index, (0, 0))
@@ -339,7 +341,7 @@ class Cacher:
 
     def send_bookmarks(self) -> None:
         """Sends bookmarks to the watchers that requested them. Call this about once a minute."""
-        if self._follower.is_following and len(self._watchers):
+        if self._follower.is_watching_store and len(self._watchers):
             self._follower.request_progress()
             self._watchers.send_bookmarks()
 

@@ -57,14 +57,14 @@ class StoreCompactor:
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
-                tasks.start(self._compact_after_growth(grown), name="growth")
+                tasks.start(self._compact_whenever_store_grows(grown), name="growth")
             while True:
                 until_due = self._seen_at + self._interval - self._clock.monotonic()
                 is_small = grown is not None and self._pause == SIZE_CHECK_INTERVAL
                 await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
                 await self._try_compact_if_needed()
 
-    async def _compact_after_growth(self, grown: asyncio.Event) -> None:
+    async def _compact_whenever_store_grows(self, grown: asyncio.Event) -> None:
         while await grown.wait():
             grown.clear()
             await self._try_compact_if_needed()

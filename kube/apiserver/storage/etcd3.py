@@ -27,7 +27,7 @@ from kube.apiserver.storage.errors import (
     PreconditionError,
     WriteConflictError,
 )
-from kube.apiserver.storage.headroom import MAX_UNCHECKED_BYTES, require_request_size_headroom
+from kube.apiserver.storage.headroom import MAX_UNCHECKED_BYTES, reject_if_near_store_size_limit
 from kube.apiserver.storage.interface import (
     ListOptions,
     ListResult,
@@ -149,7 +149,7 @@ class Etcd3Storage:
         lease = await self._leases.get_lease(ttl) if ttl else 0
         stored = value if self._encryption is None else self._encryption.to_storage(value, key)
         if len(stored) > MAX_UNCHECKED_BYTES:
-            await require_request_size_headroom(self._kv, entry, stored, current)
+            await reject_if_near_store_size_limit(self._kv, entry, stored, current)
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv

@@ -23,7 +23,7 @@ MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * CREATE_HEADROOM_BYTES
 """Values up to this size need no headroom check, because they are well below the default size limit."""
 
 
-async def require_request_size_headroom(
+async def reject_if_near_store_size_limit(
     store: Store, entry: StoredObjectVersion, stored: bytes, current: StoredObjectVersion | None
 ) -> None:
     """Raises RequestTooLargeError if ``stored``, the bytes to be written for ``entry``, is too close to the

@@ -44,7 +44,7 @@ def with_resource_version(obj: Any, revision: int) -> Any:
     return with_metadata(obj, "resource_version", str(revision) if revision else "")
 
 
-class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
+class PerInstanceMemoCache(msgspec.Struct, eq=False, kw_only=True):
     """A base class that gives each instance a cache for its derived forms, such as its encodings."""
 
     _views: dict[Hashable, Any] | None = None
@@ -62,7 +62,7 @@ class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
         return found
 
 
-class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
+class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
     """One stored version of an API object. It is immutable, except through :meth:`set_revision`.
 
     - ``object``: the decoded object, whose resourceVersion is ``revision``.
@@ -136,7 +136,7 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
         return f"<Entry {self.key.decode()} at {self.revision}>"
 
 
-class StoredEvent(DerivedFormCache, eq=False):
+class StoredEvent(PerInstanceMemoCache, eq=False):
     """A watch event, shared by all streams that deliver it. For a deletion, ``entry`` is the object's last
     state.
 
@@ -227,7 +227,7 @@ class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
     bookmarks: bool = False
 
     @property
-    def is_fresh(self) -> bool:
+    def requires_latest_state(self) -> bool:
         """Whether the watch must start from the latest state rather than a possibly stale one."""
         return not self.resource_version or self.send_initial_events is True
 

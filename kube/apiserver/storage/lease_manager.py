@@ -68,7 +68,7 @@ class LeaseManager:
             self._held.append(_GrantedLease(granted.id, now + granted.ttl, 1))
             self._objects += 1
             try:
-                await self._enforce_object_limit(now)
+                await self._revoke_leases_over_object_limit(now)
             except StoreError as error:
                 log.debug(
                     "could not free space for objects that expire", error=str(error)
@@ -88,7 +88,7 @@ class LeaseManager:
         self._objects += 1
         return last.id
 
-    async def _enforce_object_limit(self, now: float) -> None:
+    async def _revoke_leases_over_object_limit(self, now: float) -> None:
         """Drops expired leases, then revokes the oldest leases until the number of objects is within the
         limit.
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 
-from kube.base.clock import Clock, get_stopwatch
+from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.metrics import Counter, Histogram, MetricFamily, Metrics, Reading
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
@@ -22,7 +22,7 @@ class StoreMetrics:
         self.grown = asyncio.Event()
         """Set each time another ``GROWTH_SIGNAL_BYTES`` bytes have been written."""
         self._written = 0
-        self._stopwatch = get_stopwatch(clock)
+        self._stopwatch = get_time_function_for_metrics(clock)
         self._seconds = metrics.histogram(
             "etcd_request_duration_seconds", "Time that the store took for a request.", _LABELS, _BUCKETS
         )

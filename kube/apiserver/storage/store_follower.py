@@ -71,7 +71,7 @@ class WatchCacheFeeder:
         self.presence = ResourceEmptinessTracker()
 
     @property
-    def is_following(self) -> bool:
+    def is_watching_store(self) -> bool:
         return self._stream is not None
 
     @property
@@ -185,7 +185,9 @@ class WatchCacheFeeder:
         try:
             if self._stale:
                 await self._relist()
-            stream = await self._storage.watch_from(self._cache.revision + 1, self._handle_batch)
+            stream = await self._storage.watch_from(
+                self._cache.revision + 1, self._apply_watch_batch_to_cache
+            )
         except (StoreError, CorruptObjectError) as error:
             return error
         except Exception as error:
@@ -227,7 +229,7 @@ class WatchCacheFeeder:
 
     # -- watching the store
 
-    def _handle_batch(self, batch: WatchBatch) -> None:
+    def _apply_watch_batch_to_cache(self, batch: WatchBatch) -> None:
         """Applies a batch of store events to the cache. The store calls this as soon as it has applied the
         changes.
         """

@@ -16,7 +16,7 @@ _SHARED_VERSION_FIELDS: Final = ("subresources", "additionalPrinterColumns", "se
 """In v1beta1, these fields are at the top level of the spec if they are equal in all versions."""
 
 
-def convert_upstream_value(value: bytes) -> bytes:
+def kube_apiserver_value_to_json(value: bytes) -> bytes:
     """Converts a value that kube-apiserver stored to JSON in a served API version. Raises DecodeError."""
     if value.startswith(b"k8s:enc:"):
         provider = value.split(b":", 3)[2][:20].decode(errors="replace")

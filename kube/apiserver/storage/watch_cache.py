@@ -81,7 +81,7 @@ class CacheEvent(Struct, eq=False):
     time: float = 0.0
 
 
-class SharedChangeWatchEvents(Struct, eq=False):
+class LazyWatchEventsForChange(Struct, eq=False):
     """Builds the ADDED, MODIFIED and DELETED events for one change on demand, so that all watchers share
     them.
 
@@ -94,7 +94,7 @@ class SharedChangeWatchEvents(Struct, eq=False):
     _modified: StoredEvent | None = None
     _deleted: StoredEvent | None = None
 
-    def event_for_selector_match(self, was: bool, now: bool) -> StoredEvent | None:
+    def event_for_selector_transition(self, was: bool, now: bool) -> StoredEvent | None:
         """Returns the event for a watcher, or None. ``was`` and ``now`` say whether its selector matched the
         object before and after the change.
         """
@@ -119,10 +119,10 @@ class SharedChangeWatchEvents(Struct, eq=False):
         return self._deleted
 
     def get_filtered_event(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
-        """Like ``event_for_selector_match``, but the object counts as matching only if it also passes ``filter_``."""
+        """Like ``event_for_selector_transition``, but the object counts as matching only if it also passes ``filter_``."""
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
-        return self.event_for_selector_match(was, now and entry is not None and filter_(entry.object))
+        return self.event_for_selector_transition(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
@@ -278,7 +278,9 @@ class WatchCache:
         found.reverse()
         return found
 
-    def find_candidates(self, selection: Selection) -> tuple[list[StoredObjectVersion], Filter | None]:
+    def find_candidate_entries_by_index(
+        self, selection: Selection
+    ) -> tuple[list[StoredObjectVersion], Filter | None]:
         """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be applied."""
         namespace = selection.namespace.encode()
         if selection.name:

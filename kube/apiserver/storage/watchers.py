@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent
-from kube.apiserver.storage.watch_cache import CacheEvent, SharedChangeWatchEvents, WatchCache
+from kube.apiserver.storage.watch_cache import CacheEvent, LazyWatchEventsForChange, WatchCache
 from kube.base.logging import get_logger
 
 log = get_logger(__name__)
@@ -25,7 +25,7 @@ for all objects.
 ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
-_Change = tuple[SharedChangeWatchEvents, bool, bool]
+_Change = tuple[LazyWatchEventsForChange, bool, bool]
 """A change as seen by the watchers under one index key: (events, object matched before, object matches now)."""
 
 
@@ -158,7 +158,7 @@ class CacheWatcherRegistry:
             plain = [
                 seen
                 for views, was, now in part
-                if (seen := views.event_for_selector_match(was, now)) is not None
+                if (seen := views.event_for_selector_transition(was, now)) is not None
             ]
             for watcher in tuple(self._places.get(place, ())):
                 batch, filter_ = plain, watcher.filter
@@ -174,7 +174,7 @@ class CacheWatcherRegistry:
         parts: defaultdict[Place, list[_Change]] = defaultdict(list)
         everything = parts[ANY] if ANY in places else []
         for event in events:
-            entry, prev, views = event.entry, event.prev, SharedChangeWatchEvents(event)
+            entry, prev, views = event.entry, event.prev, LazyWatchEventsForChange(event)
             change = views, prev is not None, entry is not None
             everything.append(change)
             if event.namespace in places:
@@ -196,7 +196,7 @@ class CacheWatcherRegistry:
             return (
                 views.get_filtered_event(watcher.filter, was, now)
                 if watcher.filter
-                else views.event_for_selector_match(was, now)
+                else views.event_for_selector_transition(was, now)
             )
         return None
 

@@ -138,7 +138,7 @@ def _rule_to_dict(rule: Rule) -> dict[str, Any]:
     return {"id": rule.id, "hits": rule.hits, **msgspec.to_builtins(rule.spec)}
 
 
-async def filter_testbench_requests(
+async def serve_testbench_routes(
     routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: RequestState
 ) -> HandlerResponse:
     """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all resources."""

@@ -15,7 +15,11 @@ from msgspec.structs import replace
 
 from kube.apimachinery.netip import join_host_port
 from kube.apiserver.webhook.addresses import is_ip_address
-from kube.apiserver.webhook.errors import DEADLINE_EXCEEDED_MESSAGE, OutgoingRequestError, TrustError
+from kube.apiserver.webhook.errors import (
+    DEADLINE_EXCEEDED_MESSAGE,
+    InvalidTLSConfigError,
+    OutgoingRequestError,
+)
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.apiserver.webhook.target import (
     HTTPS_PORT,
@@ -123,7 +127,7 @@ class WebhookClient:
             port = parts.port or HTTPS_PORT
             host = parts.hostname or ""
             if not is_ip_address(host):
-                host = (await self._library.CheckedAddressResolver().resolve(host, port))[0]["host"]
+                host = (await self._library.AddressFilteringDNSResolver().resolve(host, port))[0]["host"]
             trust = replace(target.trust, server_name=target.trust.server_name or name)
             return await asyncio.open_connection(
                 host,
@@ -214,7 +218,7 @@ class WebhookClient:
             yield
         except TimeoutError:
             raise OutgoingRequestError(f"{subject}: {DEADLINE_EXCEEDED_MESSAGE}", timed_out=True) from None
-        except TrustError:
+        except InvalidTLSConfigError:
             raise
         except self._library.FAILURES as error:
             raise OutgoingRequestError(f"{subject}: {self._library.format_failure(error)}") from error

@@ -22,7 +22,7 @@ class OutgoingRequestError(Exception):
         self.timed_out = timed_out
 
 
-class TrustError(OutgoingRequestError):
+class InvalidTLSConfigError(OutgoingRequestError):
     """The certificates of the target are unusable, so the request was not sent."""
 
 

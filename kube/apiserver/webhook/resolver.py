@@ -9,7 +9,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local_or_unspecified, is_localhost_name
 
 
-class CheckedAddressResolver(AbstractResolver):
+class AddressFilteringDNSResolver(AbstractResolver):
     """A DNS resolver that rejects forbidden addresses. The connection uses this result, with no second,
     unchecked lookup.
     """

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.apiserver.webhook.errors import TrustError
+from kube.apiserver.webhook.errors import InvalidTLSConfigError
 from kube.base.cache import LruCache
 from kube.base.wire import pem
 
@@ -37,7 +37,7 @@ class TlsContextCache:
         self._cache: LruCache[TlsConfig, ssl.SSLContext] = LruCache(_MAX_CONTEXTS, _MAX_BYTES)
 
     async def get(self, trust: TlsConfig) -> ssl.SSLContext:
-        """Returns the TLS context for these settings. Raises TrustError for unusable certificates."""
+        """Returns the TLS context for these settings. Raises InvalidTLSConfigError for unusable certificates."""
         found = self._cache.get(trust)
         if found is None:
             # Loading the system CAs takes 20 ms or more, so do that in a thread.
@@ -48,15 +48,17 @@ class TlsContextCache:
 
 
 def create_context(trust: TlsConfig) -> ssl.SSLContext:
-    """Creates a client TLS context. Raises TrustError for unusable certificates."""
+    """Creates a client TLS context. Raises InvalidTLSConfigError for unusable certificates."""
     try:
         made = pem.create_client_tls_context(b"" if trust.insecure else trust.ca, insecure=trust.insecure)
         if trust.certificate:
             pem.load_cert_chain_from_pem(made, trust.certificate, trust.key)
     except pem.PEMError:
-        raise TrustError("unable to load root certificates: unable to parse bytes as PEM block") from None
+        raise InvalidTLSConfigError(
+            "unable to load root certificates: unable to parse bytes as PEM block"
+        ) from None
     except ssl.SSLError as error:
-        raise TrustError(f"unable to load root certificates: {error}") from None
+        raise InvalidTLSConfigError(f"unable to load root certificates: {error}") from None
     made.hostname_checks_common_name = False
     made.set_alpn_protocols(["http/1.1"])
     return made

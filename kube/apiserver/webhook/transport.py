@@ -11,7 +11,7 @@ import yarl
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.webhook.addresses import ForbiddenAddressError
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.resolver import CheckedAddressResolver
+from kube.apiserver.webhook.resolver import AddressFilteringDNSResolver
 from kube.apiserver.webhook.target import Headers
 from kube.base.outgoing import connections
 from kube.base.outgoing.proxy import proxy_url_from_environment
@@ -39,7 +39,7 @@ class Transport:
     def __init__(self) -> None:
         # Keep a separate pool for user-chosen addresses, so that they never reuse a connection whose IP
         # address was not checked.
-        self._guarded, self._others = _create_pool(resolver=CheckedAddressResolver()), _create_pool()
+        self._guarded, self._others = _create_pool(resolver=AddressFilteringDNSResolver()), _create_pool()
 
     async def send(
         self,

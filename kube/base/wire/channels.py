@@ -140,7 +140,7 @@ class SpdyChannels:
             for channel in self._channels.values():
                 channel.feed_eof()
             for number in tuple(self._opening):
-                self._resolve_pending_open(number, ConnectionResetError("the connection was closed"))
+                self._complete_channel_open(number, ConnectionResetError("the connection was closed"))
 
     async def open_channel(self, headers: Mapping[str, str]) -> Channel:
         """Opens a channel as the client and waits for the server to accept it. `run` must be running. Raises
@@ -153,7 +153,7 @@ class SpdyChannels:
         await answer
         return channel
 
-    def _resolve_pending_open(self, number: int, error: ConnectionError | None = None) -> None:
+    def _complete_channel_open(self, number: int, error: ConnectionError | None = None) -> None:
         answer = self._opening.pop(number, None)
         if answer is None or answer.done():
             return
@@ -169,7 +169,7 @@ class SpdyChannels:
             case StreamOpened(number, headers):
                 await self._accept_channel(number, headers)
             case StreamAccepted(number):
-                self._resolve_pending_open(number)
+                self._complete_channel_open(number)
             case DataFrameChunk(number, data, last):
                 channel = self._channels.get(number)
                 if channel is not None:
@@ -180,7 +180,9 @@ class SpdyChannels:
                 channel = self._channels.pop(number, None)
                 if channel is not None:
                     channel.feed_eof()
-                self._resolve_pending_open(number, ConnectionRefusedError("the server has refused a channel"))
+                self._complete_channel_open(
+                    number, ConnectionRefusedError("the server has refused a channel")
+                )
             case Ping(number):
                 await self._pipe.write(self._writer.ping_frame(number))
 

@@ -16,22 +16,22 @@ TIMEOUT: Final = 10.0
 _MAX_HEADER_BYTES: Final = 16_384
 
 
-class HttpPageResponse(NamedTuple):
+class SimpleHttpResponse(NamedTuple):
     status: HTTPStatus
     content_type: str
     body: bytes
     headers: tuple[tuple[str, str], ...] = ()
 
 
-Reply = Callable[[HttpPageResponse], None]
+Reply = Callable[[SimpleHttpResponse], None]
 Handler = Callable[[str, str, Reply], None]
 """A handler receives the method, the path with its query, and a reply callback. It must reply once,
 immediately or later.
 """
 
 
-def error_page(status: HTTPStatus) -> HttpPageResponse:
-    return HttpPageResponse(status, TEXT, f"{status.value} {status.phrase}\n".encode())
+def error_page(status: HTTPStatus) -> SimpleHttpResponse:
+    return SimpleHttpResponse(status, TEXT, f"{status.value} {status.phrase}\n".encode())
 
 
 class SingleRequestHTTPProtocol(asyncio.Protocol):
@@ -72,7 +72,7 @@ class SingleRequestHTTPProtocol(asyncio.Protocol):
             self._method, target = words[:2]
             self._handler(self._method, target, self._send_response_and_close)
 
-    def _send_response_and_close(self, page: HttpPageResponse) -> None:
+    def _send_response_and_close(self, page: SimpleHttpResponse) -> None:
         if self._transport.is_closing():
             return
         headers = (

@@ -16,7 +16,7 @@ from kube.cel.interpreter.steps import (
 from kube.cel.patterns import compile_pattern, regex_match_cost
 from kube.cel.standard import traversal_cost
 from kube.cel.syntax.tree import Call, Node
-from kube.cel.values import EqualityVisitTracker, Uint, cel_size, equal
+from kube.cel.values import ComparedPairsTracker, Uint, cel_size, equal
 
 
 def plan_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
@@ -34,7 +34,7 @@ def _plan_generic_call(node: Call, arguments: list[Node], steps: list[CompiledEv
     fixed = sum(step.cost for step in steps)
     runs = [step.run for step in steps]
     if callable(cost):
-        return CompiledEvalStep(_build_metered_call(call, cost, runs), fixed)
+        return CompiledEvalStep(_build_call_with_cost_tracking(call, cost, runs), fixed)
     return CompiledEvalStep(_build_call_evaluator(call, runs), fixed + cost)
 
 
@@ -48,7 +48,9 @@ def _build_call_evaluator(call: Callable[..., Any], runs: list[Run]) -> Run:
     return lambda frame: call(*[run(frame) for run in runs])
 
 
-def _build_metered_call(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run]) -> Run:
+def _build_call_with_cost_tracking(
+    call: Callable[..., Any], cost: Callable[..., int], runs: list[Run]
+) -> Run:
     """Builds a closure for a call whose cost depends on its arguments and result."""
 
     def run(frame: Frame) -> Any:
@@ -140,7 +142,7 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
             frame[0] -= 1 if kind is int else traversal_cost(min(len(one), len(other)))
             return (one == other) is expected
         frame[0] -= traversal_cost(min(cel_size(one), cel_size(other)))
-        seen = EqualityVisitTracker()
+        seen = ComparedPairsTracker()
         result = equal(one, other, seen) is expected
         charge_work_budget(frame, 50 * seen.elements)
         return result

@@ -57,7 +57,7 @@ def plan_comprehension(planner: LoopExpressionPlanner, node: Comprehension) -> C
     test = planner.plan_node(node.test) if node.test else None
     body = planner.plan_node(node.body)
     planner.names = outer
-    values = _build_range_evaluator(over.run, node)
+    values = _build_loop_iterable_evaluator(over.run, node)
     if node.macro in _LOOP_CONDITION_COSTS:
         return CompiledEvalStep(_build_all_or_exists_evaluator(values, slot, node, body), over.cost)
     cheaper = 10 if node.macro == "list" and body.is_constant else 0
@@ -65,7 +65,7 @@ def plan_comprehension(planner: LoopExpressionPlanner, node: Comprehension) -> C
     return CompiledEvalStep(_COLLECTORS[node.macro](rounds, slot, body.run), over.cost)
 
 
-def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
+def _build_loop_iterable_evaluator(run: Run, node: Comprehension) -> Run:
     """Builds a closure that returns the elements to iterate over. It also charges the loop's fixed cost."""
     pairs = bool(node.variables[1])
     cost = 2 if node.macro == "exists_one" else 1

@@ -57,7 +57,7 @@ class EvaluationPlanner:
             return planned
         if not (step.is_constant or _is_conditional(node) or (isinstance(node, syntax.Select) and node.test)):
             step = step._replace(cost=step.cost + 1)
-        return step.with_conversion(node.type)
+        return step.with_json_to_cel_conversion(node.type)
 
     def compile_operand(self, node: syntax.Node) -> CompiledEvalStep:
         """Compiles a branch of `?:`, or the `a` in `a.b`. Reading a variable in these positions has no cost."""
@@ -94,13 +94,13 @@ class EvaluationPlanner:
         target, position = node.arguments
         declared = _unwrap_optional_type(target.type)
         if node.function == "_?._" and declared.kind is Kind.OBJECT and isinstance(position, syntax.Literal):
-            step = self.compile_operand(target).with_conversion(target.type)
+            step = self.compile_operand(target).with_json_to_cel_conversion(target.type)
             name = json_key_for_cel_field(declared, position.value)
             return CompiledEvalStep(
                 access.build_optional_field_access(step.run, name, is_object=True), step.cost
             )
-        step = self.compile_operand(target).with_conversion(target.type)
-        key = self.compile_operand(position).with_conversion(position.type)
+        step = self.compile_operand(target).with_json_to_cel_conversion(target.type)
+        key = self.compile_operand(position).with_json_to_cel_conversion(position.type)
         if node.function != "_[_]" or is_optional_type(target.type):
             return CompiledEvalStep(
                 access.build_optional_index_access(step.run, key.run), step.cost + key.cost
@@ -110,7 +110,9 @@ class EvaluationPlanner:
     def plan_conditional(self, node: syntax.Call) -> CompiledEvalStep:
         condition, *branches = node.arguments
         decided = self.plan_node(condition)
-        then, otherwise = (self.compile_operand(branch).with_conversion(branch.type) for branch in branches)
+        then, otherwise = (
+            self.compile_operand(branch).with_json_to_cel_conversion(branch.type) for branch in branches
+        )
         test = wrap_with_bool_check(decided.run, condition.type)
 
         def run(frame: Frame) -> Any:
@@ -125,15 +127,15 @@ class EvaluationPlanner:
         runs = [step.run for step in steps]
         if node.optional:
             entries = [(run, index in node.optional) for index, run in enumerate(runs)]
-            return _build_literal_step(lambda frame: _evaluate_list_literal(frame, entries), steps, 10)
-        return _build_literal_step(lambda frame: [run(frame) for run in runs], steps, 10)
+            return _plan_collection_literal(lambda frame: _evaluate_list_literal(frame, entries), steps, 10)
+        return _plan_collection_literal(lambda frame: [run(frame) for run in runs], steps, 10)
 
     def plan_map_literal(self, node: syntax.MapLiteral) -> CompiledEvalStep:
         steps = [self.plan_node(part) for entry in node.entries for part in (entry.key, entry.value)]
         runs = [step.run for step in steps]
         optional = [entry.optional for entry in node.entries]
         entries = list(zip(runs[::2], runs[1::2], optional, strict=True))
-        return _build_literal_step(lambda frame: _evaluate_map_literal(frame, entries), steps, 30)
+        return _plan_collection_literal(lambda frame: _evaluate_map_literal(frame, entries), steps, 30)
 
     def plan_object_literal(self, node: syntax.ObjectLiteral) -> CompiledEvalStep:
         steps = [self.plan_node(entry.value) for entry in node.entries]
@@ -228,7 +230,7 @@ def json_key_for_cel_field(declared: Type, field: str) -> str:
     return known.key if known else field
 
 
-def _build_literal_step(build: Run, steps: list[CompiledEvalStep], cost: int) -> CompiledEvalStep:
+def _plan_collection_literal(build: Run, steps: list[CompiledEvalStep], cost: int) -> CompiledEvalStep:
     if all(step.is_constant for step in steps):
         return build_constant_evaluator(build([]))
     return CompiledEvalStep(build, cost + sum(step.cost for step in steps))

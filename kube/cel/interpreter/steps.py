@@ -32,7 +32,7 @@ class CompiledEvalStep(NamedTuple):
     def is_constant(self) -> bool:
         return self.constant is not _NOT_CONSTANT
 
-    def with_conversion(self, declared: Type) -> "CompiledEvalStep":
+    def with_json_to_cel_conversion(self, declared: Type) -> "CompiledEvalStep":
         """Returns a step that converts this step's raw JSON result to a CEL value."""
         if not self.raw:
             return self

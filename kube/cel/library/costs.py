@@ -190,7 +190,7 @@ def _estimate_flatten(sizes: CostEstimator, elements: Node, depth: Node | None =
 FLATTEN: Final = _build_cost_rule(_flatten_cost, _estimate_flatten)
 
 
-def _build_pairwise_cost_rule(argument: int, texts: bool = False) -> Rule:
+def _build_quadratic_cost_rule(argument: int, texts: bool = False) -> Rule:
     """Returns the cost rule for a function that compares all pairs of elements in a list."""
 
     def compute_actual_cost(*values: Any) -> int:
@@ -205,11 +205,11 @@ def _build_pairwise_cost_rule(argument: int, texts: bool = False) -> Rule:
     return _build_cost_rule(compute_actual_cost, estimate_comparison_cost)
 
 
-DISTINCT: Final = _build_pairwise_cost_rule(0)
+DISTINCT: Final = _build_quadratic_cost_rule(0)
 
 
 def build_sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
-    return _build_pairwise_cost_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
+    return _build_quadratic_cost_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
 
 
 def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:

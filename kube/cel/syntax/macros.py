@@ -36,7 +36,7 @@ def expand_macro(
     return _expand_comprehension(position, loop, target, arguments) if loop else None
 
 
-def expand_binding(
+def expand_cel_bind_macro(
     position: int, function: str, target: syntax.Node | None, arguments: list[syntax.Node]
 ) -> syntax.Node | None:
     """Returns the expansion of `cel.bind(name, value, body)`, or None for any other call."""
@@ -49,7 +49,7 @@ def expand_binding(
     variable, value, body = arguments
     if not isinstance(variable, syntax.Identifier):
         raise MacroError(variable.position, "cel.bind() variable names must be simple identifiers")
-    return _build_binding(_AstNodeFactory(position), variable.name, value, body)
+    return _build_variable_binding_node(_AstNodeFactory(position), variable.name, value, body)
 
 
 def _expand_comprehension(
@@ -138,7 +138,7 @@ def _expand_exists_macro(
     )
 
 
-def _build_exists_one_fold(
+def _expand_exists_one_macro(
     make: _AstNodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
 ) -> _Parts:
     step = make.build_conditional_loop_step(
@@ -152,7 +152,7 @@ def _build_exists_one_fold(
     )
 
 
-def _build_list_fold(
+def _expand_list_building_macro(
     make: _AstNodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
 ) -> _Parts:
     step = make.build_call("_+_", make.build_accumulator(), syntax.ListLiteral(make.position, [body]))
@@ -176,7 +176,7 @@ def _build_transform_map_comprehension(
     )
 
 
-def _build_map_entries_fold(
+def _expand_transform_map_entry_macro(
     make: _AstNodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
 ) -> _Parts:
     step = make.build_call("cel.@mapInsert", make.build_accumulator(), body)
@@ -191,10 +191,10 @@ def _build_map_entries_fold(
 _FOLDS: Final[dict[str, Callable[[_AstNodeFactory, list[syntax.Node], syntax.Node, syntax.Node], _Parts]]] = {
     "all": _build_all_macro_comprehension,
     "exists": _expand_exists_macro,
-    "exists_one": _build_exists_one_fold,
-    "list": _build_list_fold,
+    "exists_one": _expand_exists_one_macro,
+    "list": _expand_list_building_macro,
     "map": _build_transform_map_comprehension,
-    "entries": _build_map_entries_fold,
+    "entries": _expand_transform_map_entry_macro,
 }
 
 
@@ -240,7 +240,7 @@ def _expand_optional_map(
         raise MacroError(variable.position, message)
     make = _AstNodeFactory(position)
     value = syntax.Call(position, "value", [], copy.deepcopy(target))
-    bound = _build_binding(make, variable.name, value, body)
+    bound = _build_variable_binding_node(make, variable.name, value, body)
     if function == "optMap":
         bound = make.build_call("optional.of", bound)
     return make.build_call(
@@ -258,10 +258,12 @@ def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.N
         position, _COMPREHENSION_MACROS["map", 2], syntax.Identifier(position, name), arguments
     )
     body = syntax.Call(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
-    return _build_binding(_AstNodeFactory(position), name, target, body)
+    return _build_variable_binding_node(_AstNodeFactory(position), name, target, body)
 
 
-def _build_binding(make: _AstNodeFactory, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
+def _build_variable_binding_node(
+    make: _AstNodeFactory, name: str, value: syntax.Node, body: syntax.Node
+) -> syntax.Node:
     """Builds a comprehension with no iterations, which only binds a value to a name."""
     nothing = syntax.ListLiteral(make.position, [])
     fold = syntax.ComprehensionFold(

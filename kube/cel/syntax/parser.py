@@ -10,7 +10,7 @@ from kube.cel.errors import CompileIssue, build_compile_error
 from kube.cel.syntax import literals
 from kube.cel.syntax import tree as syntax
 from kube.cel.syntax.lexer import tokenize
-from kube.cel.syntax.macros import MacroError, expand_binding, expand_macro
+from kube.cel.syntax.macros import MacroError, expand_cel_bind_macro, expand_macro
 from kube.cel.syntax.stream import ParseAborted, TokenStream, format_expected_tokens
 from kube.cel.syntax.words import RESERVED
 
@@ -140,7 +140,7 @@ class _Parser(TokenStream):
         while True:
             position = self.token.position
             if self.consume_if_kind("."):
-                node = self.parse_selection(position, node)
+                node = self.parse_field_selection(position, node)
             elif self.consume_if_kind("["):
                 function = "_[?_]" if self.consume_if_kind("?") else "_[_]"
                 index = self.parse_expression("?" if function == "_[_]" else "")
@@ -152,7 +152,7 @@ class _Parser(TokenStream):
             else:
                 return node
 
-    def parse_selection(self, position: int, operand: syntax.Node) -> syntax.Node:
+    def parse_field_selection(self, position: int, operand: syntax.Node) -> syntax.Node:
         optional = self.consume_if_kind("?")
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
@@ -181,7 +181,7 @@ class _Parser(TokenStream):
         try:
             expanded = expand_macro(position, function, target, arguments)
             if expanded is None and self.binds:
-                expanded = expand_binding(position, function, target, arguments)
+                expanded = expand_cel_bind_macro(position, function, target, arguments)
         except MacroError as error:
             self.issues.append(error.issue)
             return syntax.Literal(position, None)

@@ -33,7 +33,7 @@ async def is_controller_manager(client: TypedClient) -> bool:
     return review.status.user_info.username == CONTROLLER_MANAGER
 
 
-async def find_unbound_controllers(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
+async def controllers_without_role_binding(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
     """Returns {controller: service account} for the controllers whose account has no role binding. Raises ApiError."""
     bindings: list[ClusterRoleBinding | RoleBinding] = [
         *await client.list(ClusterRoleBinding),

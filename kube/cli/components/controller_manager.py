@@ -23,7 +23,7 @@ from kube.cli.components.component import Say, add_component_cli_options, load_c
 from kube.cli.components.controller_accounts import (
     NAMESPACE,
     ServiceAccountTransport,
-    find_unbound_controllers,
+    controllers_without_role_binding,
     is_controller_manager,
 )
 from kube.cli.components.election import with_leader_election
@@ -124,7 +124,7 @@ async def _find_permitted_controllers(client: TypedClient, names: Sequence[str])
     try:
         if not await is_controller_manager(client):
             return None
-        unbound = await find_unbound_controllers(client, names)
+        unbound = await controllers_without_role_binding(client, names)
     except ApiError as error:
         raise CommandError(f"cannot determine the controllers' permissions: {error.message}") from None
     if unbound:

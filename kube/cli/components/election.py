@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Any
 
-from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_identity
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_leader_election_identity
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, build_builtin_resource_table
@@ -42,7 +42,7 @@ def with_leader_election(
             await system.start(lambda: create_component(transport), name=component)
             return
         candidacy = LeaderElectionSettings(
-            identity=new_identity(system.chance.fork("identity")),
+            identity=new_leader_election_identity(system.chance.fork("identity")),
             config=config,
             lease=lease_name or "",
             part=part,

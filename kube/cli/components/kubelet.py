@@ -8,8 +8,8 @@ import click
 from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cli_options, run_component
 from kube.cli.components.node import start_node
-from kube.cli.flags.options import port_option, registry_options, runtime_option
-from kube.cli.flags.programs import load_image_rules, program_options
+from kube.cli.flags.options import add_image_registry_options, port_option, runtime_option
+from kube.cli.flags.programs import add_image_rule_options, load_image_rules
 from kube.client.http.transport import HTTPTransport
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.config import KubeletConfig
@@ -21,8 +21,8 @@ from kube.kubelet.config import KubeletConfig
 @click.option("--node-ip", default="127.0.0.1", show_default=True, help="The address to register.")
 @port_option
 @runtime_option
-@registry_options
-@program_options
+@add_image_registry_options
+@add_image_rule_options
 @click.option(
     "--pod-manifest-path",
     default="",

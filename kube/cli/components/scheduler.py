@@ -33,7 +33,7 @@ def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **le
     options: dict[str, Any] = {}
     if config is not None:
         found = read_scheduler_config(config)
-        options = found.to_actor_kwargs()
+        options = found.to_scheduler_kwargs()
         if kubeconfig is None and found.kubeconfig:
             kubeconfig = Path(found.kubeconfig)
         lease_name, lease_namespace = found.lease

@@ -96,7 +96,7 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
     return values[-1:] if values[-1] or option.type is DURATION else []
 
 
-def _add_upstream_options(function: Any) -> Any:
+def _add_kube_apiserver_flags(function: Any) -> Any:
     for name, settings in reversed(_FLAGS.items()):
         function = click.option(f"--{name}", **settings)(function)
     return function
@@ -107,7 +107,7 @@ def _add_upstream_options(function: Any) -> Any:
 @click.option("--controllers", default="", hidden=True)
 @click.option("--other-issuer", "other_issuers", multiple=True, hidden=True)
 @kubernetes_version_option
-@_add_upstream_options
+@_add_kube_apiserver_flags
 @click.option("-v", "--v", default=0, help="The log has warnings at 0, information from 1, and all from 4.")
 @click.option("--version", type=bool, help="Print the version of Kubernetes and exit.")
 @add_access_options

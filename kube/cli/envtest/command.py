@@ -12,7 +12,7 @@ import click
 from kube.base.version import KUBERNETES_VERSIONS, minor_version
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import parse_controller_names
-from kube.cli.stand_ins import PYTHON, is_foreign_wrapper_file, write_wrapper_scripts
+from kube.cli.stand_ins import PYTHON, is_existing_non_wrapper_file, write_wrapper_scripts
 
 _LAYOUTS: Final = {
     "plain": "",
@@ -66,7 +66,7 @@ def envtest(
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
     chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
-    release = _full_version(version or KUBERNETES_VERSIONS[-1])
+    release = _version_with_patch_number(version or KUBERNETES_VERSIONS[-1])
     if version:
         chosen.append(f"--kubernetes-version={minor_version(version)}")
     programs: dict[str, tuple[str, ...]] = {
@@ -83,7 +83,7 @@ def envtest(
     folder = write_wrapper_scripts("envtest", programs, folder)
     if layout != "plain":
         others = sorted(
-            each for each in folder.parent.glob("*/kube-apiserver") if is_foreign_wrapper_file(each)
+            each for each in folder.parent.glob("*/kube-apiserver") if is_existing_non_wrapper_file(each)
         )
         warn(
             f"{each.parent} has the real programs, and may be chosen instead: move it away" for each in others
@@ -91,7 +91,7 @@ def envtest(
     click.echo(folder)
 
 
-def _full_version(version: str) -> str:
+def _version_with_patch_number(version: str) -> str:
     """Returns the version with a patch number, as used in directory names."""
     try:
         minor = minor_version(version)
@@ -106,7 +106,7 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
     found = shutil.which("kubectl")
     if folder is not None:
         own = folder / "kubectl"
-        if is_foreign_wrapper_file(own) or (
+        if is_existing_non_wrapper_file(own) or (
             found and Path(found).resolve() == own.resolve()
         ):  # the wrapper would otherwise call itself
             return ()

@@ -9,7 +9,7 @@ import click
 
 from kube.api.releases.features import resolve_features
 from kube.api.resources import OPTIONAL_VERSIONS
-from kube.api.resources.table import list_runtime_config_keys, make_is_resource_served_check
+from kube.api.resources.table import list_runtime_config_keys, make_served_resource_predicate
 from kube.apiserver.admission.plugins import names
 from kube.cli.errors import warn
 from kube.cli.flags.switches import parse_bool_pairs, parse_feature_gates
@@ -63,7 +63,7 @@ def parse_runtime_config(text: str, flag: str, version: str | None = None) -> di
     chosen = dict[str, bool]()
     for given, is_on in parse_bool_pairs(flag, text):
         name = f"api/{given}" if given.partition("/")[0] == "v1" else given
-        is_served = make_is_resource_served_check(resolve_features(version), {})
+        is_served = make_served_resource_predicate(resolve_features(version), {})
         if name in list_runtime_config_keys() and is_served(name):
             chosen[name] = is_on
         elif is_on:  # only warn: a test that needs the unknown version will fail with a clear error

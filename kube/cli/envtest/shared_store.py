@@ -25,7 +25,7 @@ from kube.base.tasks import TaskOwner
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
 from kube.cli.envtest.journal import StoreJournalFile
 from kube.cli.errors import CommandError, warn
-from kube.etcd.protobuf.extra import SERVER_MODULES, MissingExtraError, require_etcd_extra
+from kube.etcd.protobuf.extra import SERVER_MODULES, MissingGrpcDependencyError, require_grpc_dependencies
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 
@@ -101,8 +101,8 @@ async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalS
     finally:
         loop.remove_reader(listener.fileno())
     try:
-        require_etcd_extra(SERVER_MODULES)
-    except MissingExtraError as error:
+        require_grpc_dependencies(SERVER_MODULES)
+    except MissingGrpcDependencyError as error:
         get_logger(__name__).error("a client of etcd cannot be served", error=str(error))
         listener.setblocking(False)
         while True:

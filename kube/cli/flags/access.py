@@ -40,7 +40,7 @@ from kube.client.errors import KubeconfigError
 Flags = Mapping[str, Any]
 
 
-def build_auth_cluster_arguments(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
+def auth_settings_from_flags(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments. ``given`` names the flags that were set explicitly. Raises
     click.UsageError or CommandError.
     """

@@ -20,7 +20,7 @@ host_image_option: Final = click.option(
 )
 
 
-def program_options(function: C) -> C:
+def add_image_rule_options(function: C) -> C:
     """Adds the ``programs`` and ``programs_file`` options, to be passed to ``load_image_rules``."""
     function = click.option(
         "--programs",

@@ -40,6 +40,6 @@ def load_tracing_options(file: Path | None, endpoint: str | None) -> "TracingOpt
     try:
         if file is not None:
             return configuration.read(file.read_bytes(), str(file))
-        return configuration.options_for_all_requests(endpoint or "")
+        return configuration.build_always_sample_options(endpoint or "")
     except ConfigurationError as error:
         raise CommandError(str(error) if file else f"--tracing-endpoint: {error}") from None

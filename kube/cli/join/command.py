@@ -9,8 +9,8 @@ import click
 from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.flags.options import log_level_option, port_option, registry_options, runtime_option
-from kube.cli.flags.programs import load_image_rules, program_options
+from kube.cli.flags.options import add_image_registry_options, log_level_option, port_option, runtime_option
+from kube.cli.flags.programs import add_image_rule_options, load_image_rules
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.join.process import JoinOptions, run_node_until_stopped
 from kube.cli.runner import exit_on_ctrl_c, run
@@ -42,8 +42,8 @@ API_PORT: Final = 6443
 )
 @port_option
 @runtime_option
-@registry_options
-@program_options
+@add_image_registry_options
+@add_image_rule_options
 @click.option(
     "--data-dir",
     type=DATA_DIRECTORY,

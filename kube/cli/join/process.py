@@ -119,7 +119,7 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
                 rules=wanted.rules,
                 registries=wanted.registries,
             )
-            api.register_expiry_metric("client", lambda: identity.current)
+            api.register_certificate_ttl_metric("client", lambda: identity.current)
             try:
                 async with asyncio.timeout(SERVING_CERT_TIMEOUT_SECONDS):
                     await api.certified.wait()

@@ -72,7 +72,7 @@ class _KubeadmNodeLabelPatch(_ConfigSection):
     api_version: str = ""
 
 
-def _labels_from_patches(patches: list[str]) -> dict[str, dict[str, str]]:
+def _node_labels_from_kubeadm_patches(patches: list[str]) -> dict[str, dict[str, str]]:
     """Returns the node labels that the patches set, by kubeadm configuration kind. Raises FieldError."""
     labels: dict[str, dict[str, str]] = {}
     for index, text in enumerate(patches):
@@ -101,7 +101,7 @@ class KindNodeConfig(_ConfigSection):
 
     def __post_init__(self) -> None:
         self.reject_unsupported("kubeadmConfigPatchesJSON6902")
-        _labels_from_patches(self.kubeadm_config_patches)
+        _node_labels_from_kubeadm_patches(self.kubeadm_config_patches)
 
 
 class Networking(_ConfigSection):
@@ -146,7 +146,7 @@ class KindConfig(_ConfigSection):
         self.reject_unsupported(
             "kubeadmConfigPatchesJSON6902", "containerdConfigPatches", "containerdConfigPatchesJSON6902"
         )
-        _labels_from_patches(self.kubeadm_config_patches)
+        _node_labels_from_kubeadm_patches(self.kubeadm_config_patches)
         if all(node.role == "worker" for node in self.nodes):
             raise FieldError("nodes", "must have at least one control-plane node")
         if IPv4Network(self.networking.pod_subnet).num_addresses < 256 * len(self.nodes):
@@ -189,7 +189,7 @@ def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: s
 
 def _build_kubelet_fields(config: KindConfig, node: KindNodeConfig, *, is_first: bool) -> dict[str, Any]:
     is_control_plane = node.role == "control-plane"
-    patched = _labels_from_patches(config.kubeadm_config_patches + node.kubeadm_config_patches)
+    patched = _node_labels_from_kubeadm_patches(config.kubeadm_config_patches + node.kubeadm_config_patches)
     labels = node.labels | patched.get(
         "InitConfiguration" if is_control_plane and is_first else "JoinConfiguration", {}
     )
@@ -228,8 +228,8 @@ def _build_feature_settings(config: KindConfig, image: str) -> dict[str, Any]:
     from kube.cli.envtest.features import parse_runtime_config  # noqa: PLC0415  # imports the API types
     from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # imports the API types
 
-    versions = parse_runtime_config(_format_flag_value(config.runtime_config), "runtimeConfig", version)
-    gates = parse_feature_gates(_format_flag_value(config.feature_gates), "featureGates")
+    versions = parse_runtime_config(_format_key_value_pairs(config.runtime_config), "runtimeConfig", version)
+    gates = parse_feature_gates(_format_key_value_pairs(config.feature_gates), "featureGates")
     try:
         changed = resolve_features(version, gates, versions) ^ resolve_features(version)
     except ValueError as error:
@@ -238,7 +238,7 @@ def _build_feature_settings(config: KindConfig, image: str) -> dict[str, Any]:
     return {"kubernetes_version": version, "runtime_config": versions, "feature_gates": gates}
 
 
-def _format_flag_value(switches: Mapping[str, object]) -> str:
+def _format_key_value_pairs(switches: Mapping[str, object]) -> str:
     return ",".join(f"{name}={value}" for name, value in switches.items())
 
 

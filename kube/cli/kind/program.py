@@ -49,7 +49,7 @@ def _validate_cluster_name(name: str) -> str:
     return name
 
 
-def _name_option(default: str = "kind") -> Callable[[F], F]:
+def _make_cluster_name_option(default: str = "kind") -> Callable[[F], F]:
     return click.option(
         "--name",
         "-n",
@@ -110,7 +110,7 @@ def _delete_cluster(name: str, path: str) -> None:
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
     if cluster.directory.exists():  # don't touch a same-named context that the real kind created
         for each in _kubeconfig_paths(path):
-            kubeconfig.remove_entries(each, cluster.name)
+            kubeconfig.remove_kubeconfig_entries(each, cluster.name)
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -129,7 +129,7 @@ for _group in (create, delete, get, export, load):
 
 
 @create.command("cluster")
-@_name_option(default="")
+@_make_cluster_name_option(default="")
 @click.option(
     "--config", "file", type=click.File("rb"), help="kind's configuration file, or - for standard input."
 )
@@ -181,7 +181,7 @@ def create_cluster(
 
 
 @delete.command("cluster")
-@_name_option()
+@_make_cluster_name_option()
 @_kubeconfig_option
 def delete_cluster(name: str, path: str) -> None:
     """Deletes a cluster, if it exists."""
@@ -211,7 +211,7 @@ def get_clusters() -> None:
 
 
 @get.command("nodes")
-@_name_option()
+@_make_cluster_name_option()
 @click.option("--all-clusters", "-A", is_flag=True, help="List the nodes of all clusters.")
 def get_nodes(name: str, all_clusters: bool) -> None:
     """Lists the nodes by name."""
@@ -224,14 +224,14 @@ def get_nodes(name: str, all_clusters: bool) -> None:
 
 
 @get.command("kubeconfig")
-@_name_option()
+@_make_cluster_name_option()
 def get_kubeconfig(name: str) -> None:
     """Prints the cluster's kubeconfig."""
     click.echo(Path(_find_cluster(name)["kubeconfig"]).read_bytes())
 
 
 @export.command("kubeconfig")
-@_name_option()
+@_make_cluster_name_option()
 @_kubeconfig_option
 def export_kubeconfig(name: str, path: str) -> None:
     """Adds the cluster to a kubeconfig, as its current context."""
@@ -240,7 +240,7 @@ def export_kubeconfig(name: str, path: str) -> None:
 
 @export.command("logs")
 @click.argument("folder", required=False, type=click.Path(path_type=Path, file_okay=False))
-@_name_option()
+@_make_cluster_name_option()
 def export_logs(folder: Path | None, name: str) -> None:
     """Exports the logs to FOLDER, or to a temporary folder."""
     from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # only this command needs a client
@@ -266,7 +266,7 @@ def export_logs(folder: Path | None, name: str) -> None:
 
 @load.command("docker-image")
 @click.argument("names", metavar="IMAGE...", nargs=-1, required=True)
-@_name_option()
+@_make_cluster_name_option()
 @_nodes_option
 def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from Docker, except those named by kube kind --host-image."""
@@ -281,7 +281,7 @@ def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...])
 @click.argument(
     "archives", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True, dir_okay=False)
 )
-@_name_option()
+@_make_cluster_name_option()
 @_nodes_option
 def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from archives."""

@@ -146,7 +146,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     reached or not confirmed, or if --budget left no time for any trial.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # keeps --help fast
     from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # keeps --help fast
     from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # keeps --help fast
     from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # keeps --help fast
@@ -169,7 +169,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
         if flags["test"] is None:
             project.fill_flags_from_project_layout(flags)
         settings = build_settings(**flags, cluster=cluster, replay=command)
-        process = ShakeProcess(settings, ShakeReportWriter(as_json=output == "json", **files))
+        process = ShakeCommandRunner(settings, ShakeReportWriter(as_json=output == "json", **files))
     except (ValueError, ShakeSetupError) as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())

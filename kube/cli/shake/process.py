@@ -23,7 +23,7 @@ from kube.cli.shake.reports import ShakeReportWriter
 from kube.client.kubeconfig import kubeconfig
 from kube.shake.core.report import ShakeResult, exit_status, format_count
 from kube.shake.settings import ShakeSettings, ShakeSetupError
-from kube.shake.shaker import ShakeRunner
+from kube.shake.shaker import FaultTrialRunner
 
 _EXIT_TEST_BROKEN: Final = 2
 _EXIT_INTERRUPTED: Final = 130
@@ -31,11 +31,11 @@ _LONG_RUN_SECONDS: Final = 600
 _SET_CHILD_SUBREAPER: Final = 36
 
 
-class ShakeProcess:
+class ShakeCommandRunner:
     """Runs the trials for the command. The constructor raises ValueError for invalid settings."""
 
     def __init__(self, settings: ShakeSettings, reports: ShakeReportWriter) -> None:
-        self._shaker = ShakeRunner(settings, self._show_progress)
+        self._shaker = FaultTrialRunner(settings, self._show_progress)
         self._reports = reports
         self._is_reported = False
         columns = ("{task.description}", BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())

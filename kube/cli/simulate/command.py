@@ -118,12 +118,12 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         raise CommandError(f"--scheduler-config: {EXTERNAL_SCHEDULER_CONFIG_ERROR}")
     logging.configure(level=log_level.upper())
     if not scenarios:
-        _validate_question_flags(question, schedulers, output)
-        from kube.cli.simulate.questions import SimulateQuestionFlags, SimulationQuestionRunner  # noqa: PLC0415  # keeps --help fast
+        _validate_capacity_query_flags(question, schedulers, output)
+        from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # keeps --help fast
 
         SimulationQuestionRunner(
-            SimulateQuestionFlags(**question), next(iter(schedulers), None), seed
-        ).answer_and_exit(as_json=output == "json")
+            CapacityQueryFlags(**question), next(iter(schedulers), None), seed
+        ).print_answer_and_exit(as_json=output == "json")
     if flags := _explicitly_set_flags(question):
         raise click.UsageError(
             f"{flags[0]} is for a question, which takes no scenario. A scenario has the field from."
@@ -148,7 +148,9 @@ def _explicitly_set_flags(names: Container[str]) -> list[str]:
     ]
 
 
-def _validate_question_flags(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
+def _validate_capacity_query_flags(
+    question: Mapping[str, Any], schedulers: Sequence[Path], output: str
+) -> None:
     """Raises UsageError unless the flags form exactly one valid question: --survive, --fit or --fewest-nodes."""
     if len(_explicitly_set_flags(("survive", "fit", "fewest_nodes"))) != 1:
         raise click.UsageError("Name a scenario, or ask one of --survive, --fit and --fewest-nodes.")

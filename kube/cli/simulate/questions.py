@@ -39,7 +39,7 @@ from kube.simulation.questions.survival import check_workloads_survive_outages
 from kube.simulation.scenario.expectations import EXIT_STATUS
 from kube.simulation.scenario.inputs import values
 from kube.simulation.scenario.inputs.files import load_scenario_from_bytes
-from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
+from kube.simulation.scenario.inputs.omissions import format_note_listing_names
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.result import Result
@@ -55,7 +55,7 @@ _NO_PDBS_NOTE: Final = (
 _GENERATED_FILE_HEADER: Final = "# Written by kube simulate.\n"
 
 
-class SimulateQuestionFlags(Struct, frozen=True, kw_only=True):
+class CapacityQueryFlags(Struct, frozen=True, kw_only=True):
     """The flags of ``kube simulate`` that describe a question, such as --survive."""
 
     survive: bool
@@ -69,7 +69,7 @@ class SimulateQuestionFlags(Struct, frozen=True, kw_only=True):
 
 
 class SimulationQuestionRunner:
-    def __init__(self, question: SimulateQuestionFlags, scheduler: Path | None, seed: int | None) -> None:
+    def __init__(self, question: CapacityQueryFlags, scheduler: Path | None, seed: int | None) -> None:
         """Raises CommandError for an invalid scheduler configuration, and UsageError for an invalid --min-ready."""
         self._question = question
         self._common: dict[str, Any] = {} if seed is None else {"seed": seed}
@@ -81,7 +81,7 @@ class SimulationQuestionRunner:
         except ValueError as error:
             raise click.UsageError(f"--min-ready: {error}") from None
 
-    def answer_and_exit(self, *, as_json: bool) -> None:
+    def print_answer_and_exit(self, *, as_json: bool) -> None:
         """Print the answer, and exit with its status. Raises CommandError."""
         configure_gc_and_signals()
         try:
@@ -100,7 +100,7 @@ class SimulationQuestionRunner:
         question, denied = self._question, list[str]()
         file = question.dump or folder / "cluster.json"
         if question.dump is None:
-            _refuse_foreign_file_overwrite(file, b'{"apiVersion":"v1","kind":"List"')
+            _refuse_to_overwrite_user_file(file, b'{"apiVersion":"v1","kind":"List"')
             data, denied = run(_dump_cluster(question.cluster, question.context))
             write_owner_only_file(file, data)
         origin = SourceCluster.from_snapshot(Snapshot.load(file))
@@ -140,7 +140,7 @@ class SimulationQuestionRunner:
         return replace(
             answer,
             notes=(
-                *format_note_if_any_names("Left out, because you may not list them", denied),
+                *format_note_listing_names("Left out, because you may not list them", denied),
                 *answer.notes,
             ),
         )
@@ -152,7 +152,7 @@ class SimulationQuestionRunner:
         """Runs a scenario, and saves it to ``path`` with its ``duration`` set to the simulated time that the
         run took.
         """
-        _refuse_foreign_file_overwrite(path, _GENERATED_FILE_HEADER.encode())
+        _refuse_to_overwrite_user_file(path, _GENERATED_FILE_HEADER.encode())
         loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)
         with TerminalProgressLine(loaded) as line:
             result = run_in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
@@ -166,7 +166,7 @@ def _to_yaml(tree: Mapping[str, Any]) -> bytes:
     )
 
 
-def _refuse_foreign_file_overwrite(path: Path, beginning: bytes) -> None:
+def _refuse_to_overwrite_user_file(path: Path, beginning: bytes) -> None:
     """Raises CommandError if ``path`` exists and was not written by an earlier run of this command."""
     if path.exists() and not path.read_bytes().startswith(beginning):
         raise CommandError(f"{path} exists already: name another folder with --write-scenario")

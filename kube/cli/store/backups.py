@@ -17,7 +17,7 @@ from kube.etcd.backup.file import Backup, encode_backup, read_backup, rebuild_sn
 from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
 from kube.etcd.client.config import EtcdURLError, parse_url
 from kube.etcd.member.bootstrap import InitialClusterFlags
-from kube.etcd.protobuf.extra import MissingExtraError, require_etcd_extra
+from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
 from kube.etcd.urls import parse_initial_cluster, parse_urls
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
@@ -71,10 +71,10 @@ async def backup_from_endpoint(
     if scheme == "http" and cacert:
         raise CommandError(f"{endpoint} is served without TLS: leave out --cacert or write https://")
     try:
-        require_etcd_extra()
+        require_grpc_dependencies()
         url = endpoint if scheme == "unix" else f"etcd://{address}"
         config = parse_url(url, ca_file=cacert, cert_file=cert, key_file=key)
-    except (EtcdURLError, MissingExtraError) as error:
+    except (EtcdURLError, MissingGrpcDependencyError) as error:
         raise CommandError(str(error)) from None
     from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # needs grpc
 

@@ -28,7 +28,7 @@ from kube.etcd.member.bootstrap import (
 )
 from kube.etcd.member.place import check_member_identity, load_member_table
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
+from kube.etcd.member.standalone import MemberClientRequestHandler, create_memory_storage
 from kube.etcd.peer.listener import ListenError
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.tls import TLSFiles
@@ -191,7 +191,7 @@ class _MemberProcess:
         self._rng = SeededRandom.system()
         self._tasks = TaskOwner("store-member")
         self._removed = False
-        self._running: StandaloneFrontend | None = None
+        self._running: MemberClientRequestHandler | None = None
         self._api = EtcdApiServer(flags)
         self._config = _build_store_config(flags, self._api.limits)
         self._peer_tls = _peer_tls_files(flags)
@@ -308,8 +308,8 @@ class _MemberProcess:
 
     def _create_frontend(
         self, identity: _MemberIdentity, network: TCPNetwork, log: StoreDirectory | MemoryStorage
-    ) -> StandaloneFrontend:
-        return StandaloneFrontend(
+    ) -> MemberClientRequestHandler:
+        return MemberClientRequestHandler(
             self._config,
             self._clock,
             self._rng.fork("store"),
@@ -322,7 +322,7 @@ class _MemberProcess:
         )
 
     async def _start_store(
-        self, member: int, front: StandaloneFrontend, network: TCPNetwork
+        self, member: int, front: MemberClientRequestHandler, network: TCPNetwork
     ) -> tuple[StandaloneStore, ActorSystem]:
         """Creates the store and starts the member's actor."""
         strict = self._flags["strict_reconfig_check"]

@@ -10,7 +10,7 @@ from kube.apimachinery.netip import join_host_port
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
 from kube.cli.errors import CommandError
-from kube.etcd.server.auto_compaction import compact_periodically, compact_revisions
+from kube.etcd.server.auto_compaction import compact_periodically, run_revision_compaction_loop
 from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles
@@ -89,7 +89,7 @@ class EtcdApiServer:
         if self._retention and self._compaction_mode == "periodic":
             await compact_periodically(store, clock, self._retention)
         elif self._retention:
-            await compact_revisions(store, clock, int(self._retention))
+            await run_revision_compaction_loop(store, clock, int(self._retention))
 
     async def _listen(self, server: EtcdServer, url: Address | SocketFile, flag: str) -> str:
         """Starts listening and returns the URL with the actual port."""

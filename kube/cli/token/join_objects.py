@@ -95,13 +95,13 @@ def build_bootstrap_objects(server: str, ca: bytes, service_cidr: str) -> Iterat
         "networking": {"serviceSubnet": service_cidr, "dnsDomain": "cluster.local"},
     }
     groups = _build_rbac_group_subject(BOOTSTRAPPERS_GROUP), _build_rbac_group_subject(NODES)
-    yield from _config_map_with_rbac(
+    yield from _build_config_map_and_reader_rbac(
         "kubeadm:nodes-kubeadm-config", groups, "kubeadm-config", "ClusterConfiguration", cluster
     )
-    yield from _config_map_with_rbac(
+    yield from _build_config_map_and_reader_rbac(
         "kubeadm:kubelet-config", groups, "kubelet-config", "kubelet", _KUBELET_CONFIG
     )
-    yield from _config_map_with_rbac(
+    yield from _build_config_map_and_reader_rbac(
         "kubeadm:bootstrap-signer-clusterinfo",
         (_ANONYMOUS_USER,),
         CLUSTER_INFO,
@@ -111,7 +111,7 @@ def build_bootstrap_objects(server: str, ca: bytes, service_cidr: str) -> Iterat
     )
 
 
-def _config_map_with_rbac(
+def _build_config_map_and_reader_rbac(
     role: str, readers: tuple[Subject, ...], name: str, key: str, content: Any, *, namespace: str = NAMESPACE
 ) -> Iterator[Any]:
     """Yields a ConfigMap, and a Role and RoleBinding that let ``readers`` read it. The content is JSON, which

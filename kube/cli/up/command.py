@@ -18,14 +18,14 @@ from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.leader_election import add_leader_election_options, build_election_config
 from kube.cli.flags.options import (
     RUNTIMES,
+    add_image_registry_options,
     controllers_option,
     image_directory,
     log_level_option,
     output_option,
-    registry_options,
     runtime_option,
 )
-from kube.cli.flags.programs import host_image_option, load_image_rules, program_options
+from kube.cli.flags.programs import add_image_rule_options, host_image_option, load_image_rules
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
@@ -127,7 +127,7 @@ GROUPS: Final = {
     "--test-bench", is_flag=True, help="Let administrators inject faults and read the requests of clients."
 )
 @runtime_option
-@registry_options
+@add_image_registry_options
 @controllers_option
 @click.option(
     "--dns-upstream",
@@ -150,7 +150,7 @@ GROUPS: Final = {
     help="Give each Service of type LoadBalancer an address. With real nodes it works from this machine.",
 )
 @host_image_option
-@program_options
+@add_image_rule_options
 @click.option(
     "--simulation",
     "simulation_file",
@@ -317,7 +317,7 @@ def up(  # noqa: PLR0917  # click passes them by name
     if original is not None:
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
-        settings = _apply_snapshot(original, settings)
+        settings = _settings_from_snapshot(original, settings)
     # --merge also needs a reserved name, because it is used to name the context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
@@ -404,7 +404,7 @@ def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, 
     return split_comma_list(enable or disable)
 
 
-def _apply_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
+def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
     """Returns the ``Cluster`` settings for starting from a snapshot file. Flags that the user set take
     precedence over the snapshot's settings, but default values do not. Raises CommandError.
     """

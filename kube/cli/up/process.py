@@ -58,7 +58,7 @@ async def run_cluster_until_stopped(
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
         beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
-        if _owns_terminal() and not as_json:
+        if _is_terminal_foreground_process() and not as_json:
             from kube.cli.up.live import show_status_line  # noqa: PLC0415  # only terminals need rich
 
             beside.append(show_status_line(running))
@@ -102,7 +102,7 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
         raise CommandError(str(error)) from None
 
 
-def _owns_terminal() -> bool:
+def _is_terminal_foreground_process() -> bool:
     """Returns whether this is the terminal's foreground process. A background job must not redraw the user's
     prompt line.
     """
@@ -152,7 +152,7 @@ def _write_kubeconfigs(
     try:
         if merge:
             kubeconfig.merge_into_kubeconfig_file(HOME_KUBECONFIG.expanduser(), config)
-        elif not _update_home_kubeconfig_entry(config) and cluster.is_taken:
+        elif not _update_home_kubeconfig_entry(config) and cluster.is_name_reserved:
             warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
     except KubeconfigError as error:
         if merge:

@@ -61,7 +61,7 @@ class ReconcileWriteLog:
         self.ends: list[PendingDeletion] = []
         self.doubtful: list[Request] = []
 
-    def get_cached_request_target(self, request: Request) -> PendingDeletion | None:
+    def find_cached_object_for_request(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
         Call this before sending the request. Afterwards, the object may have been deleted and recreated.
@@ -139,7 +139,7 @@ class WriteRecordingTransport:
         writes = _CURRENT.get()
         if writes is None:
             return await self._inner.call(request)
-        aim = writes.get_cached_request_target(request)
+        aim = writes.find_cached_object_for_request(request)
         try:
             result = await self._inner.call(request)
         except BaseException as error:
@@ -187,7 +187,7 @@ class ConsistencyStore:
         if key in self._doubtful:
             writes = ReconcileWriteLog(self.caches)
             for request in self._doubtful[key]:
-                await self._resolve_uncertain_write(request, writes)
+                await self._check_if_failed_write_applied(request, writes)
             del self._doubtful[key]
             self._track_pending_writes(key, writes)
         if key not in self._behind:
@@ -238,10 +238,10 @@ class ConsistencyStore:
             del self._deferred_keys[key]
             self._wake(key)
 
-    async def _resolve_uncertain_write(self, request: Request, writes: ReconcileWriteLog) -> None:
+    async def _check_if_failed_write_applied(self, request: Request, writes: ReconcileWriteLog) -> None:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
-        aim = writes.get_cached_request_target(replace(request, name=name))
+        aim = writes.find_cached_object_for_request(replace(request, name=name))
         # Use a list request, because a controller may be allowed to list but not to get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(

@@ -43,7 +43,7 @@ class SharedInformer(Generic[T]):
     """Caches all selected objects while ``run`` is running. An exception in a listener ends ``run``.
 
     If ``latest`` is true, the first list must return the server's latest state. If ``selection`` is None, the
-    subclass must call ``_set_watch_selection`` before running.
+    subclass must call ``_set_list_watch_scope`` before running.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class SharedInformer(Generic[T]):
         self._reflector = Reflector(self._indexer, chance, latest=latest)
         self._log = get_logger(__name__)
         if selection is not None:
-            self._set_watch_selection(selection)
+            self._set_list_watch_scope(selection)
         self._listeners: tuple[Listener[T], ...] = ()
         self._new_listeners: deque[Listener[T]] = deque()
         """New listeners that have not received the content of the cache yet."""
@@ -74,7 +74,7 @@ class SharedInformer(Generic[T]):
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
 
-    def _set_watch_selection(self, selection: ListWatchScope) -> None:
+    def _set_list_watch_scope(self, selection: ListWatchScope) -> None:
         self.selection = selection
         self._log = self._log.bind(resource=selection.resource.group_resource)
 
@@ -267,7 +267,7 @@ class Informer(SharedInformer[T]):
         """Limits both the count and the total size of queued messages, because a user's listener may block
         indefinitely.
         """
-        return waiting < INBOX_SIZE and not self._limit.add_and_check_exceeded(waiting, (message,))
+        return waiting < INBOX_SIZE and not self._limit.add_items_and_check_over_limit(waiting, (message,))
 
     def add_handler(
         self,
@@ -341,7 +341,7 @@ class Informer(SharedInformer[T]):
 
     async def _discover_resource(self) -> None:
         if self._discover is not None:
-            self._set_watch_selection(ListWatchScope(await self._discover(), *self._scope))
+            self._set_list_watch_scope(ListWatchScope(await self._discover(), *self._scope))
             self._discover = None
 
     async def aclose(self) -> None:

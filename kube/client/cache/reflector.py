@@ -79,7 +79,7 @@ class Reflector(Generic[T]):
         return self._list_applied and self.resource_version != ""
 
     def start(self) -> ListObjectsInstruction:
-        return ListObjectsInstruction(self._list_resource_version())
+        return ListObjectsInstruction(self._resource_version_for_list())
 
     def apply_list(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
         """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
@@ -112,7 +112,7 @@ class Reflector(Generic[T]):
         if _is_version_unavailable(error) and not self._latest:
             self._latest = True
             return ListObjectsInstruction("")
-        return ListObjectsInstruction(self._list_resource_version(), self._next_backoff(error, now))
+        return ListObjectsInstruction(self._resource_version_for_list(), self._next_backoff(error, now))
 
     def apply_event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
         obj = event.object
@@ -136,7 +136,7 @@ class Reflector(Generic[T]):
         if error is None:
             if self._has_seen_event or now - self._watching_since >= SHORT_WATCH_SECONDS:
                 return self._build_watch_request(now)
-            return ListObjectsInstruction(self._list_resource_version(), self._next_backoff(None, now))
+            return ListObjectsInstruction(self._resource_version_for_list(), self._next_backoff(None, now))
         if errors.is_too_many_requests(error):
             return self._build_watch_request(now, self._next_backoff(error, now))
         if errors.is_internal_error(error) and self._has_seen_event:
@@ -149,9 +149,9 @@ class Reflector(Generic[T]):
         """
         delay = self._next_backoff(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1
-        return ListObjectsInstruction(self._list_resource_version(), 0.0 if first else delay)
+        return ListObjectsInstruction(self._resource_version_for_list(), 0.0 if first else delay)
 
-    def _list_resource_version(self) -> str:
+    def _resource_version_for_list(self) -> str:
         return "" if self._latest else self.resource_version or "0"
 
     def _build_watch_request(self, now: float, after: float = 0.0) -> StartWatchInstruction:

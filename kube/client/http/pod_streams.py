@@ -51,7 +51,7 @@ class HTTPPodStreams:
         )
         async with socket, TaskOwner("exec") as tasks:
             if stdin:
-                tasks.start(_send_input(socket, stdin), name="stdin")
+                tasks.start(_send_stdin(socket, stdin), name="stdin")
             async for message in socket:
                 if isinstance(message.data, bytes) and message.data[:1] and message.data[0] in received:
                     received[message.data[0]] += message.data[1:]
@@ -109,7 +109,7 @@ def _encode_query(options: Any) -> Iterator[tuple[str, str]]:
                 yield name, "true" if each is True else str(each)
 
 
-async def _send_input(socket: "ClientWebSocketResponse", data: bytes) -> None:
+async def _send_stdin(socket: "ClientWebSocketResponse", data: bytes) -> None:
     with suppress(OSError):  # the command may exit without reading all input
         for start in range(0, len(data), _CHUNK_SIZE):
             await socket.send_bytes(b"\x00" + data[start : start + _CHUNK_SIZE])

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct, field
 
 from kube.base.outgoing import proxy
-from kube.client.errors import EntryError, KubeconfigError
+from kube.client.errors import InvalidKubeconfigEntryError, KubeconfigError
 
 S = TypeVar("S", bound=Struct)
 
@@ -142,7 +142,7 @@ def _suggest_fix(problem: str, entry: Mapping[str, Any]) -> str:
 
 
 def build_connection(context: Context, cluster: Cluster, user: User) -> Connection:
-    """Builds the connection, reading the files that the entries refer to. Raises a single EntryError that
+    """Builds the connection, reading the files that the entries refer to. Raises a single InvalidKubeconfigEntryError that
     lists all problems and points to the first invalid field.
     """
     in_cluster, in_user = ("clusters", context.cluster), ("users", context.user)
@@ -151,7 +151,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
         **{why: (*in_user, name) for name, why in _validate_user(context.user, user)},
     }
     if problems:
-        raise EntryError("; ".join(problems), at=next(iter(problems.values())))
+        raise InvalidKubeconfigEntryError("; ".join(problems), at=next(iter(problems.values())))
     with _add_field_path_to_errors(*in_cluster, "server"):
         server = normalize_server_url(cluster.server)
     with _add_field_path_to_errors(*in_cluster, "proxy-url"):
@@ -195,9 +195,9 @@ def _add_field_path_to_errors(*place: str) -> Iterator[None]:
     try:
         yield
     except KubeconfigError as error:
-        raise EntryError(str(error), error.path, at=place) from None
+        raise InvalidKubeconfigEntryError(str(error), error.path, at=place) from None
     except proxy.ProxyError as error:
-        raise EntryError(str(error), None, at=place) from None
+        raise InvalidKubeconfigEntryError(str(error), None, at=place) from None
 
 
 def normalize_server_url(server: str) -> str:

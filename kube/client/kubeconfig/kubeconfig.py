@@ -21,7 +21,12 @@ from kube.apimachinery import config_files
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
 from kube.base.wire import pem
-from kube.client.errors import ConfigNotFoundError, ContextNotFoundError, EntryError, KubeconfigError
+from kube.client.errors import (
+    ConfigNotFoundError,
+    ContextNotFoundError,
+    InvalidKubeconfigEntryError,
+    KubeconfigError,
+)
 from kube.client.kubeconfig import in_cluster
 from kube.client.kubeconfig.connection import (
     Cluster,
@@ -106,7 +111,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         try:
             return self._build_connection(name)
         except KubeconfigError as error:
-            at = error.at if isinstance(error, EntryError) else ()
+            at = error.at if isinstance(error, InvalidKubeconfigEntryError) else ()
             raise KubeconfigError(
                 _add_error_location(self.files, at, f"invalid configuration: {error}"), error.path
             ) from None
@@ -151,7 +156,9 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         if not chosen.cluster:
             missing["cluster"] = f'cluster was not specified for context "{name}"'
         if missing:
-            raise EntryError("; ".join(missing.values()), at=("contexts", name, next(iter(missing))))
+            raise InvalidKubeconfigEntryError(
+                "; ".join(missing.values()), at=("contexts", name, next(iter(missing)))
+            )
         cluster = decode_kubeconfig_entry(
             Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}"
         )
@@ -265,7 +272,7 @@ def merge_into_kubeconfig_file(
         write_yaml(path, tree)
 
 
-def remove_entries(path: Path, name: str) -> None:
+def remove_kubeconfig_entries(path: Path, name: str) -> None:
     """Removes the cluster, user and context with this name from a file, if present. Raises KubeconfigError."""
     if not path.exists():
         return
@@ -309,7 +316,7 @@ def _parse_kubeconfig(tree: Tree, path: Path) -> Kubeconfig:
 
 
 def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
-    """Prefixes the message with the file, line and field for ``EntryError.at``. The first file that has the
+    """Prefixes the message with the file, line and field for ``InvalidKubeconfigEntryError.at``. The first file that has the
     entry is used.
     """
     for path in files if at else ():

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
-from kube.apimachinery.time import micro_from_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds
 
 JITTER: Final = 1.2
 
@@ -101,11 +101,11 @@ class LeaseCandidateState:
             or not self.is_lease_valid(elapsed)
         )
 
-    def build_acquire_spec(self, now: float) -> LeaseSpec:
+    def build_acquired_lease_spec(self, now: float) -> LeaseSpec:
         """Returns the spec that acquires or renews the Lease. A renewal keeps the acquire time, and a
         takeover increments the transition count.
         """
-        moment = micro_from_seconds(now)
+        moment = micro_time_from_unix_seconds(now)
         seen = self.lease.spec if self.lease is not None else None
         acquired, transitions = moment, 0
         if seen is not None and self.is_leader:
@@ -122,7 +122,7 @@ class LeaseCandidateState:
 
     def build_released_lease_spec(self, now: float) -> LeaseSpec:
         """Returns the spec that releases the Lease, so that another candidate can acquire it immediately."""
-        moment = micro_from_seconds(now)
+        moment = micro_time_from_unix_seconds(now)
         seen = self.lease.spec if self.lease is not None else LeaseSpec()
         return LeaseSpec(
             holder_identity="",

@@ -216,7 +216,7 @@ class LeaderElector:
         began = self._elapsed()
         lease = Lease(
             metadata=ObjectMeta(name=self._name, namespace=self._namespace),
-            spec=self._candidate.build_acquire_spec(self._clock.now()),
+            spec=self._candidate.build_acquired_lease_spec(self._clock.now()),
         )
         self._candidate.record_lease_write(await self._client.create(lease), began)
         return True
@@ -224,7 +224,7 @@ class LeaderElector:
     async def _try_write_lease_as_holder(self) -> bool:
         """Updates the Lease with this candidate as its holder. Returns False on failure, such as a conflict."""
         try:
-            await self._update_lease(self._candidate.build_acquire_spec(self._clock.now()))
+            await self._update_lease(self._candidate.build_acquired_lease_spec(self._clock.now()))
         except ApiError as error:
             self._log.info("lease could not be updated", error=str(error))
             return False
@@ -304,7 +304,7 @@ class _LeaseWatcher:
 
     def _check_expiry(self) -> None:
         if self._candidate.can_acquire(self._elapsed()):
-            self._resolve_vacancy_future(vacant=True)
+            self._report_whether_lease_is_free(vacant=True)
         else:
             self._arm_expiry_timer()
 
@@ -320,14 +320,14 @@ class _LeaseWatcher:
             if event.type not in (BOOKMARK, DELETED):
                 self._candidate.record_lease_read(event.object, self._elapsed())
         if self._candidate.can_acquire(self._elapsed()):
-            self._resolve_vacancy_future(vacant=True)
+            self._report_whether_lease_is_free(vacant=True)
         return not self.vacant.done()
 
     def closed(self, error: ApiError | None) -> None:
         """Ends the wait. After a watch timeout, the Lease is read again immediately."""
-        self._resolve_vacancy_future(vacant=error is None)
+        self._report_whether_lease_is_free(vacant=error is None)
 
-    def _resolve_vacancy_future(self, *, vacant: bool) -> None:
+    def _report_whether_lease_is_free(self, *, vacant: bool) -> None:
         if not self.vacant.done():
             self.vacant.set_result(vacant)
 

@@ -94,7 +94,7 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
         yield source
     elif isinstance(source, Mapping):
         yield from _flatten_lists(source, None)
-    elif models.is_client_model(source):
+    elif models.is_kubernetes_client_model(source):
         yield from _flatten_lists(models.to_manifest(source), None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
         try:
@@ -172,6 +172,6 @@ def _add_location_to_errors(place: SourceLocation | None) -> Iterator[None]:
     except (ApiError, LookupError, ValueError) as error:
         if place is None:
             raise bad_request(str(error)) from None
-        steps = error.steps if isinstance(error, manifest.WrongFieldError) else ()
+        steps = error.steps if isinstance(error, manifest.InvalidManifestFieldError) else ()
         line = place.document.find_line((*place.steps, *steps))
         raise bad_request(f"error decoding {place.name}: line {line}: {error}") from None

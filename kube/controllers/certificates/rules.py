@@ -40,7 +40,7 @@ def validate_kubelet_client_csr(request: CertificateRequest, usages: Sequence[st
             "IP subjectAltNames are not allowed": request.addresses,
             _URI_SAN_MESSAGE: request.uris,
             _WRONG_COMMON_NAME_MESSAGE: not request.common_name.startswith(_NODE_USER_PREFIX),
-            **_build_key_usage_check(usages, "client auth"),
+            **_check_key_usages(usages, "client auth"),
         }
     )
 
@@ -53,13 +53,13 @@ def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[s
             "DNS or IP subjectAltName is required": not (request.dns_names or request.addresses),
             _EMAIL_SAN_MESSAGE: request.emails,
             _URI_SAN_MESSAGE: request.uris,
-            **_build_key_usage_check(usages, "server auth"),
+            **_check_key_usages(usages, "server auth"),
             _WRONG_COMMON_NAME_MESSAGE: not request.common_name.startswith(_NODE_USER_PREFIX),
         }
     )
 
 
-def _build_key_usage_check(usages: Sequence[str], purpose: str) -> dict[str, object]:
+def _check_key_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
     """Checks that ``usages`` are exactly those required for ``purpose``. Returns ``{error message: whether
     the check failed}``. Key encipherment is optional, because only RSA keys need it.
     """

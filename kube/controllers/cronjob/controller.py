@@ -51,9 +51,9 @@ class CronJobController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         jobs = OwnerKeyMapper("CronJob", "batch", self._cron_jobs, None)
-        return (Watch(CronJob, self._keys_for_cron_job), Watch(Job, jobs, INDEXES))
+        return (Watch(CronJob, self._queue_keys_for_cron_job_change), Watch(Job, jobs, INDEXES))
 
-    def _keys_for_cron_job(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
+    def _queue_keys_for_cron_job_change(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
         """Returns the CronJob's key, so that it is reconciled now. If its schedule has changed, returns no
         key, and enqueues the CronJob for its next start time instead.
         """
@@ -86,7 +86,7 @@ class CronJobController:
         status = cron_job.status
         progress = MutableCronJobStatus.from_status(status)
         jobs = self._jobs.by_index(BY_CONTROLLER, cron_job.metadata.uid)
-        progress.recover_from_jobs(jobs, self._current_datetime())
+        progress.restore_status_from_existing_jobs(jobs, self._current_datetime())
         left, failure = None, None
         try:
             await self._delete_old_jobs(cron_job, jobs, progress)

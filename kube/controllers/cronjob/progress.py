@@ -35,7 +35,7 @@ class MutableCronJobStatus(Struct):
             last_successful_time=self.last_success,
         )
 
-    def recover_from_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
+    def restore_status_from_existing_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
         """Restores the last schedule time and the active list from the existing Jobs. The status misses a Job
         if its update failed after the Job was created. Without this repair, that Job could be started twice.
         """

@@ -76,7 +76,7 @@ class DaemonSetController:
         return (
             Watch(DaemonSet, own_key, OWNER_INDEXES),
             Watch(Pod, pods, INDEXES),
-            Watch(ControllerRevision, history.make_revision_key_func(revisions), INDEXES),
+            Watch(ControllerRevision, history.make_revision_event_handler(revisions), INDEXES),
             Watch(Node, self._queue_keys_for_node_change),
         )
 
@@ -132,7 +132,7 @@ class DaemonSetController:
             error = await self._apply_plan(view, plan_rolling_update(view))
         live = {pod.metadata.labels.get(history.HASH_LABEL, "") for pod in pods}
         await self._delete_revisions(history.find_revisions_to_delete(daemon_set, old, live))
-        self._pacing.delay_by_scanned_pod_count(
+        self._pacing.throttle_by_pod_count(
             key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more
         )
         status = calculate_daemon_set_status(view)
@@ -162,7 +162,7 @@ class DaemonSetController:
                 self._environment.recorder.event(daemon_set, NORMAL, "SucceededDaemonPod", message)
                 plan.delete.append(pod)
                 continue
-            left = self._replacements.reserve_or_get_delay(key, node)
+            left = self._replacements.reserve_replacement_or_get_delay(key, node)
             if left > 0:
                 wait = shortest_delay(wait, left)
                 continue

@@ -42,10 +42,10 @@ class DeploymentController:
         return (
             Watch(Deployment, own_key, OWNER_INDEXES),
             Watch(ReplicaSet, observer, INDEXES),
-            Watch(Pod, self._keys_for_pod, INDEXES),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEXES),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Requeues a Deployment with the Recreate strategy when one of its pods terminates. It must wait for
         all old pods to stop, and ReplicaSet status does not show when they have.
         """

@@ -132,7 +132,9 @@ def _append_revision_history(history: str, revision: str) -> str:
     return ",".join(parts)
 
 
-def with_synced_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int) -> ReplicaSet:
+def with_updated_revision_annotations(
+    deployment: Deployment, replica_set: ReplicaSet, revision: int
+) -> ReplicaSet:
     """Returns the new ReplicaSet with up-to-date annotations and ``minReadySeconds``."""
     known = replica_set.metadata.annotations
     annotations = new_replica_set_annotations(deployment, known, revision, exists=True)

@@ -62,7 +62,7 @@ def plan_scaling(
     A ReplicaSet that keeps its size gets an action too, which updates its replica annotations. Stale
     annotations would look like a new scaling event in every reconcile, and block the rollout.
     """
-    single = _find_active_or_latest(new, old)
+    single = _sole_active_or_latest_replica_set(new, old)
     wanted = spec_replicas(deployment)
     if single is not None:
         return [ReplicaSetScaleAction(single.metadata.name, wanted)]
@@ -74,7 +74,9 @@ def plan_scaling(
     return _plan_proportional_scaling(deployment, sets)
 
 
-def _find_active_or_latest(new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> ReplicaSet | None:
+def _sole_active_or_latest_replica_set(
+    new: ReplicaSet | None, old: Sequence[ReplicaSet]
+) -> ReplicaSet | None:
     running = filter_active_replica_sets([*old, *([] if new is None else [new])])
     if len(running) == 1:
         return running[0]
@@ -118,7 +120,7 @@ def plan_new_replica_set_scaling(
     return [ReplicaSetScaleAction(new.metadata.name, size)] if size != current else []
 
 
-def plan_old_scale_down(
+def plan_old_replica_set_scale_down(
     deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]
 ) -> list[ReplicaSetScaleAction]:
     """Returns the next scaling steps for the old ReplicaSets in a rolling update. Unavailable replicas are
@@ -134,11 +136,11 @@ def plan_old_scale_down(
         return []
     cleanup = _plan_unhealthy_scale_down(sort_replica_sets_by_age(old), allowed)
     sizes = {each.name: each.replicas for each in cleanup}
-    left = [_apply_planned_size(each, sizes) for each in sort_replica_sets_by_age(old)]
+    left = [_with_planned_replica_count(each, sizes) for each in sort_replica_sets_by_age(old)]
     return cleanup + _plan_surplus_scale_down(left, sum_available_after_scaling([*left, new]) - floor)
 
 
-def _apply_planned_size(replica_set: ReplicaSet, sizes: Mapping[str, int]) -> ReplicaSet:
+def _with_planned_replica_count(replica_set: ReplicaSet, sizes: Mapping[str, int]) -> ReplicaSet:
     size = sizes.get(replica_set.metadata.name)
     return (
         replica_set if size is None else replace(replica_set, spec=replace(replica_set.spec, replicas=size))

@@ -82,7 +82,7 @@ class DeploymentSync:
         )
         if not scaled:
             scaled = await self._apply_scale_steps(
-                rollout.plan_old_scale_down(self._deployment, self._sets[name], old)
+                rollout.plan_old_replica_set_scale_down(self._deployment, self._sets[name], old)
             )
         return await self._sync_rollout_status(self._sets[name], scaled=scaled)
 
@@ -137,7 +137,9 @@ class DeploymentSync:
         return await self._create_replica_set(old) if new is None else new
 
     async def _update_revision(self, found: ReplicaSet, old: Sequence[ReplicaSet]) -> ReplicaSet:
-        wanted = revisions.with_synced_revision(self._deployment, found, revisions.next_revision(old))
+        wanted = revisions.with_updated_revision_annotations(
+            self._deployment, found, revisions.next_revision(old)
+        )
         if wanted is not found:
             return await self._update_replica_set(wanted)
         condition = None

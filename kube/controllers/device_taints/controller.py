@@ -21,9 +21,9 @@ from kube.controllers.device_taints.eviction import (
     NO_EXECUTE_EFFECT,
     PodEvictionReason,
     allocated_device_pool_keys,
-    filter_newest_pool_slices,
     find_eviction_reasons,
     get_device_allocation_results,
+    keep_latest_generation_slices,
 )
 from kube.controllers.device_taints.progress import IN_PROGRESS, EvictionCounts, build_eviction_condition
 from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, resource_claim_keys
@@ -76,9 +76,9 @@ class DeviceTaintEvictionController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(Pod, self._queue_keys_for_pod_change, INDEX),
-            Watch(ResourceClaim, self._keys_for_claim, {BY_POOL: allocated_device_pool_keys}),
+            Watch(ResourceClaim, self._queue_keys_for_claim_change, {BY_POOL: allocated_device_pool_keys}),
             Watch(ResourceSlice, self._queue_keys_for_slice_change, {BY_POOL: _index_slice_by_pool}),
-            Watch(DeviceTaintRule, self._keys_for_rule),
+            Watch(DeviceTaintRule, self._queue_keys_for_taint_rule_change),
         )
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
@@ -87,7 +87,9 @@ class DeviceTaintEvictionController:
             return ()
         return own_key(old, new) if resource_claim_keys(new) else ()
 
-    def _keys_for_claim(self, _: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+    def _queue_keys_for_claim_change(
+        self, _: ResourceClaim | None, new: ResourceClaim | None
+    ) -> Iterable[str]:
         return () if new is None or new.status.allocation is None else self._pod_keys_using_claim(new)
 
     def _pod_keys_using_claim(self, claim: ResourceClaim) -> list[str]:
@@ -104,7 +106,9 @@ class DeviceTaintEvictionController:
         claims = self._claims.by_index(BY_POOL, *_index_slice_by_pool(tainted[0]))
         return [key for claim in claims for key in self._pod_keys_using_claim(claim)]
 
-    def _keys_for_rule(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
+    def _queue_keys_for_taint_rule_change(
+        self, old: DeviceTaintRule | None, new: DeviceTaintRule | None
+    ) -> Iterable[str]:
         """Enqueues the DeviceTaintRule and the affected pods. The rule goes first, so that its status can
         report the pods before they are evicted.
         """
@@ -203,7 +207,7 @@ class DeviceTaintEvictionController:
             and any(reason.rule is strict for reason in self._find_eviction_reasons(pod, (strict,)))
         ]
         pools = {
-            key: filter_newest_pool_slices(self._slices.by_index(BY_POOL, key))
+            key: keep_latest_generation_slices(self._slices.by_index(BY_POOL, key))
             for each in self._slices
             for key in _index_slice_by_pool(each)
         }

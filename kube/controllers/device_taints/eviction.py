@@ -34,7 +34,7 @@ def get_device_allocation_results(claim: ResourceClaim) -> tuple[DeviceRequestAl
     return () if claim.status.allocation is None else claim.status.allocation.devices.results
 
 
-def filter_newest_pool_slices(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
+def keep_latest_generation_slices(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
     found = list(slices)
     generation = max((each.spec.pool.generation for each in found), default=0)
     return [each for each in found if each.spec.pool.generation == generation]
@@ -48,7 +48,7 @@ def find_eviction_reasons(
     """
     own = (
         (None, taint)
-        for each in filter_newest_pool_slices(slices)
+        for each in keep_latest_generation_slices(slices)
         for device in each.spec.devices
         if device.name == result.device
         for taint in device.taints

@@ -12,7 +12,7 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_terminal, with_condi
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.labels import SelectorError, from_label_selector, labels_match_stored_selector
+from kube.apimachinery.labels import SelectorError, from_label_selector, matches_if_selector_is_valid
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.client.events import NORMAL, WARNING
@@ -60,14 +60,14 @@ class DisruptionController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PodDisruptionBudget, own_key),
-            Watch(Pod, self._keys_for_pod),
+            Watch(Pod, self._queue_keys_for_pod_change),
             *(Watch(kind) for kind in OWNERS.values()),
         )
 
     def differences(self) -> Iterable[str]:
         return describe_keys_missing_from_cache(self._pacing, self._budgets)
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
         assert pod is not None
         budgets = self._find_pdbs_for_pod(pod)
@@ -83,7 +83,7 @@ class DisruptionController:
         return [
             budget
             for budget in self._budgets.list(namespace=metadata.namespace)
-            if labels_match_stored_selector(budget.spec.selector, metadata.labels)
+            if matches_if_selector_is_valid(budget.spec.selector, metadata.labels)
         ]
 
     def _warn_multiple_pdbs(self, pod: Pod, first: PodDisruptionBudget) -> None:
@@ -98,7 +98,9 @@ class DisruptionController:
     async def reconcile(self, key: str) -> Result:
         if key.startswith(STALE_POD_PREFIX):
             return Result(
-                await self._clear_stale_disruption(self._pods.get_by_key(key.removeprefix(STALE_POD_PREFIX)))
+                await self._reset_stale_disruption_condition(
+                    self._pods.get_by_key(key.removeprefix(STALE_POD_PREFIX))
+                )
             )
         budget = self._budgets.get_by_key(key)
         if budget is None:
@@ -107,7 +109,7 @@ class DisruptionController:
         generation = budget.metadata.generation
         if (early := self._pacing.defer_if_throttled(key, generation)) is not None:
             return early
-        self._pacing.delay_by_scanned_pod_count(
+        self._pacing.throttle_by_pod_count(
             key, generation, len(self._pods.objects_in_namespace(budget.metadata.namespace))
         )
         try:
@@ -167,7 +169,7 @@ class DisruptionController:
         if status != budget.status:
             await self._client.update_status(replace(budget, status=status))
 
-    async def _clear_stale_disruption(self, pod: Pod | None) -> float | None:
+    async def _reset_stale_disruption_condition(self, pod: Pod | None) -> float | None:
         """Resets a stale DisruptionTarget condition if the pod was never deleted. Returns the seconds until
         the key is requeued.
         """

@@ -96,17 +96,19 @@ class EndpointSliceController:
         return (
             build_service_watch(own_key),
             build_pod_watch(self._services),
-            Watch(EndpointSlice, self._keys_for_slice, {BY_SERVICE: _service_keys}),
+            Watch(EndpointSlice, self._queue_keys_for_slice_change, {BY_SERVICE: _service_keys}),
             Watch(Node),
         )
 
-    def _keys_for_slice(self, old: EndpointSlice | None, new: EndpointSlice | None) -> Iterable[str]:
+    def _queue_keys_for_slice_change(
+        self, old: EndpointSlice | None, new: EndpointSlice | None
+    ) -> Iterable[str]:
         """Enqueues the Service if another writer has changed one of its slices."""
         states = self._states
         return [
             key
             for key in _service_keys(old, new)
-            if key not in states or not _consume_own_write(states[key], old, new)
+            if key not in states or not _pop_if_event_is_own_write(states[key], old, new)
         ]
 
     def differences(self) -> Iterable[str]:
@@ -243,7 +245,9 @@ class EndpointSliceController:
                 raise result
 
 
-def _consume_own_write(state: _ServiceState, old: EndpointSlice | None, new: EndpointSlice | None) -> bool:
+def _pop_if_event_is_own_write(
+    state: _ServiceState, old: EndpointSlice | None, new: EndpointSlice | None
+) -> bool:
     """Returns whether a watch event only reports this controller's own write. If so, removes the write from
     ``state.written``.
     """

@@ -95,7 +95,7 @@ def find_revisions_to_delete(
     return sorted(dead, key=lambda each: each.revision)[:excess]
 
 
-def make_revision_key_func(observe: OwnerKeyMapper[Any]) -> Keys[ControllerRevision]:
+def make_revision_event_handler(observe: OwnerKeyMapper[Any]) -> Keys[ControllerRevision]:
     """Returns a ``Watch.keys`` function for ControllerRevisions. It requeues the owner only when a revision
     is deleted or orphaned.
     """

@@ -164,6 +164,6 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
     return (f"{namespace}/{obj.metadata.name}" if namespace else obj.metadata.name,)
 
 
-def make_filtered_own_key_mapper(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
+def make_filtered_enqueue_handler(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
     """Returns a variant of ``own_key`` that only enqueues objects for which ``test`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()

@@ -14,7 +14,7 @@ FAILED_CHANGE_PREFIX: Final = "missed:"
 """
 
 
-class FailedChangeRetrier:
+class WatchHandlerRetrier:
     """Wraps a controller, and retries with backoff when one of its ``Watch.keys`` functions raises an
     exception. The retry calls ``keys(None, obj)`` if the object still exists, and ``keys(obj, None)`` if it
     was deleted.

@@ -36,7 +36,7 @@ class ReconcileThrottle:
     def set_reconcile_delay(self, key: str, version: int | str, seconds: float) -> None:
         self._delays[key] = (self._monotonic() + seconds, version)
 
-    def delay_by_scanned_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
+    def throttle_by_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
         """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. There is no
         delay if ``more`` is true, which means that pods still have to be created or deleted.
         """

@@ -50,7 +50,7 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
     )
 
 
-def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
+def ages_relative_to_youngest_pod(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
     """Returns the age of each ready pod in ``doomed`` (the pods to delete), as a multiple of the age of the
     youngest ready pod in ``pods``.
     """

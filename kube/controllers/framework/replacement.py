@@ -56,7 +56,7 @@ class ReplacementBackoff:
         self._backoff = backoff
         self._history: dict[str, dict[str, tuple[int, float]]] = {}
 
-    def reserve_or_get_delay(self, key: str, place: str = "") -> float:
+    def reserve_replacement_or_get_delay(self, key: str, place: str = "") -> float:
         """Returns the seconds until the pod may be replaced. If it may be replaced now, records the
         replacement and returns 0.
         """

@@ -7,7 +7,7 @@ from kube.apimachinery import serializer
 from kube.base.chance import SAFE_ALPHABET
 
 
-def encode_with_name_alphabet(text: str) -> str:
+def encode_to_name_safe_chars(text: str) -> str:
     """Maps each character into the alphabet that is used for generated names."""
     return "".join(SAFE_ALPHABET[ord(char) % len(SAFE_ALPHABET)] for char in text)
 
@@ -19,4 +19,4 @@ def template_hash(template: Any, collision_count: int | None) -> str:
     digest = hashlib.blake2b(serializer.encode(template), digest_size=4)
     if collision_count is not None:
         digest.update(collision_count.to_bytes(8, "little", signed=True))
-    return encode_with_name_alphabet(str(int.from_bytes(digest.digest(), "big")))
+    return encode_to_name_safe_chars(str(int.from_bytes(digest.digest(), "big")))

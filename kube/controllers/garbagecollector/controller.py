@@ -157,7 +157,7 @@ class GarbageCollector:
         for resource in filter_deletable_resources(self._resources.list_storage_version_resources()):
             for obj in self._environment.listers.lister(resource.gvr).list():
                 fresh.observe_object(resource.api_version, resource.kind, obj.metadata)
-                while fresh.link_next_owner_reference_batch(obj.metadata.uid) is not None:
+                while fresh.add_next_owner_refs_to_graph(obj.metadata.uid) is not None:
                     pass
         return self.graph.differences(fresh)
 
@@ -178,7 +178,7 @@ class GarbageCollector:
             self._environment.enqueue_after(uid, 0)
 
     async def reconcile(self, key: str) -> Result:
-        while (uids := self.graph.link_next_owner_reference_batch(key)) is not None:
+        while (uids := self.graph.add_next_owner_refs_to_graph(key)) is not None:
             self._enqueue(uids)
             self._report_invalid_owner_refs()
             await self._environment.rest()

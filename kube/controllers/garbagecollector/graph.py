@@ -136,7 +136,7 @@ class OwnershipGraph:
         self._update_deletion_state(node, metadata, attempts)
         return list(attempts)
 
-    def link_next_owner_reference_batch(self, uid: str) -> list[str] | None:
+    def add_next_owner_refs_to_graph(self, uid: str) -> list[str] | None:
         """Adds the next batch of an object's owner references to the graph, and returns the UIDs to
         reconcile. Returns None if no references are left to add.
         """
@@ -144,7 +144,7 @@ class OwnershipGraph:
         if references is None:
             return None
         attempts: dict[str, None] = {}
-        self._link_owner_reference_batch(self.nodes[uid], references, attempts)
+        self._add_owner_ref_batch_to_graph(self.nodes[uid], references, attempts)
         return list(attempts)
 
     def observe_deletion(self, uid: str) -> list[str]:
@@ -207,7 +207,7 @@ class OwnershipGraph:
             after = new.get(uid)
             if before.block_owner_deletion and not (after is not None and after.block_owner_deletion):
                 attempts[uid] = None
-        self._link_owner_reference_batch(
+        self._add_owner_ref_batch_to_graph(
             node, [reference for uid, reference in new.items() if uid not in old], attempts
         )
         if own in self._unlinked:
@@ -216,7 +216,7 @@ class OwnershipGraph:
             if uid not in new and (owner := self.nodes.get(uid)) is not None:
                 owner.dependents.pop(own, None)
 
-    def _link_owner_reference_batch(
+    def _add_owner_ref_batch_to_graph(
         self, node: GraphNode, references: list[OwnerReference], attempts: dict[str, None]
     ) -> None:
         for reference in references[:LINK_BATCH_SIZE]:
@@ -297,7 +297,7 @@ class OwnershipGraph:
             return self._remove_node(node)
         attempts = self._mark_owner_absent(node.dependents.values(), identity)
         if node.identity == identity:
-            alternative = self._find_alternate_identity(others, identity)
+            alternative = self._next_owner_identity_to_try(others, identity)
             if alternative is not None:
                 node.identity = alternative
                 attempts.append(identity.uid)
@@ -310,7 +310,7 @@ class OwnershipGraph:
             self.absent[identity] = None
         return matching
 
-    def _find_alternate_identity(
+    def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
         """Returns the next identity to look up after ``denied`` was not found, or None. There can be several,

@@ -82,13 +82,13 @@ class JobController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Job, self._keys_for_job, OWNER_INDEXES),
+            Watch(Job, self._queue_keys_for_job_change, OWNER_INDEXES),
             Watch(Pod, self._queue_keys_for_pod_change, INDEXES),
         )
 
     # Mapping changes to keys
 
-    def _keys_for_job(self, old: Job | None, new: Job | None) -> Iterable[str]:
+    def _queue_keys_for_job_change(self, old: Job | None, new: Job | None) -> Iterable[str]:
         job = old if new is None else new
         assert job is not None
         if old is None and get_external_controller_name(job):
@@ -180,7 +180,7 @@ class JobController:
             more = abs(desired_active_pod_count(seen) - len(seen.active)) > BURST
         tracking = plan_finished_pod_accounting(seen, status, verdict)
         more |= not tracking.complete
-        self._pacing.delay_by_scanned_pod_count(key, job.metadata.generation, len(pods), more=more)
+        self._pacing.throttle_by_pod_count(key, job.metadata.generation, len(pods), more=more)
         await self._track_finished_pods(key, job, tracking, verdict, seen.backoff)
         if error is not None:
             raise error

@@ -118,7 +118,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     new_failed = [
         pod for pod in fresh if is_pod_failed(job, pod) and pod.metadata.uid not in uncounted.failed
     ]
-    known, succeeded_indexes, failed_indexes = _compute_index_sets(job, pods)
+    known, succeeded_indexes, failed_indexes = _succeeded_and_failed_indexes(job, pods)
     succeeded = job.status.succeeded + len(new_succeeded) + len(uncounted.succeeded)
     if is_indexed_job(job):
         succeeded = len(succeeded_indexes)
@@ -139,7 +139,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     verdict = (
         find_true_condition(job, SUCCESS_CRITERIA_MET, FAILURE_TARGET)
         or _find_failure_condition(job, pods, failed, deadline, now)
-        or _outcome_condition_from_indexes(job, succeeded_indexes, failed_indexes, now)
+        or _condition_for_failed_indexes(job, succeeded_indexes, failed_indexes, now)
     )
     return ObservedJobState(
         job=job,
@@ -166,7 +166,9 @@ def _is_pod_uncounted(job: Job, pod: Pod) -> bool:
     )
 
 
-def _compute_index_sets(job: Job, pods: Sequence[Pod]) -> tuple[IndexSet, IndexSet, IndexSet | None]:
+def _succeeded_and_failed_indexes(
+    job: Job, pods: Sequence[Pod]
+) -> tuple[IndexSet, IndexSet, IndexSet | None]:
     """Returns three sets of indexes: (succeeded according to the Job's status, all succeeded, failed)."""
     if not is_indexed_job(job):
         return IndexSet(), IndexSet(), None
@@ -253,7 +255,7 @@ def _is_past_restart_limit(job: Job, pods: Sequence[Pod], limit: int) -> bool:
     return count > 0 if limit == 0 else count >= limit
 
 
-def _outcome_condition_from_indexes(
+def _condition_for_failed_indexes(
     job: Job, succeeded: IndexSet, failed: IndexSet | None, now: float
 ) -> JobCondition | None:
     if failed is not None:

@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode, ensure_decoder
-from kube.apimachinery.time import micro_from_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.events import WARNING, build_object_reference
@@ -30,7 +30,7 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.garbagecollector.controller import filter_deletable_resources
 from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
-from kube.controllers.kwok.lifecycle import StageEvaluatedObject, StageLifecycle, compute_stage_delay
+from kube.controllers.kwok.lifecycle import ObjectWithExpressionResults, StageLifecycle, compute_stage_delay
 from kube.controllers.kwok.player import StageExecutor
 from kube.controllers.kwok.resource_usage import (
     CLUSTER_RESOURCE_USAGES,
@@ -88,7 +88,7 @@ class SimulatedMachines(Protocol):
     def node_names(self) -> Iterable[str]:
         """Returns the names of the nodes that have a simulated machine."""
 
-    def set_usage_source(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
+    def set_resource_usage_provider(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
         """Sets the function that returns a container's usage per resource, in CPU cores and bytes."""
 
     def node_address(self, name: str) -> str:
@@ -109,7 +109,7 @@ class _ScheduledStage(Struct):
     step: int = 0
 
 
-def _keys_for_unsupported_object(
+def _queue_keys_for_unsupported_object(
     plural: str, old: HasMetadata | None, new: HasMetadata | None
 ) -> Iterable[str]:
     return (
@@ -152,7 +152,9 @@ class KwokController:
     def watches(self) -> Sequence[Watch[Any]]:
         resources = filter_deletable_resources(self._resources.list_storage_version_resources())
         return [
-            Watch(resource.gvr, self._make_key_func(resource), INDEX if resource.gvr == _PODS else {})
+            Watch(
+                resource.gvr, self._make_watch_event_handler(resource), INDEX if resource.gvr == _PODS else {}
+            )
             for resource in resources
             if resource.group != RESOURCE[0]
         ]
@@ -162,7 +164,7 @@ class KwokController:
         that were deleted while the controller was down.
         """
         return [
-            f"{_key_prefix(_NODES)}{name}"
+            f"{_queue_key_prefix(_NODES)}{name}"
             for name in (() if self._machines is None else self._machines.node_names())
         ]
 
@@ -173,14 +175,17 @@ class KwokController:
         if resource.group == RESOURCE[0] and resource.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
             return Watch(resource.gvr, lambda _old, _new: (f"{_RELOAD_USAGES_KEY_PREFIX}{resource.plural}",))
         if resource.group == RESOURCE[0] and resource.plural in _ALTERNATIVES:
-            return Watch(resource.gvr, partial(_keys_for_unsupported_object, resource.plural))
+            return Watch(resource.gvr, partial(_queue_keys_for_unsupported_object, resource.plural))
         return next(
-            (Watch(each.gvr, self._make_key_func(each)) for each in filter_deletable_resources((resource,))),
+            (
+                Watch(each.gvr, self._make_watch_event_handler(each))
+                for each in filter_deletable_resources((resource,))
+            ),
             None,
         )
 
-    def _make_key_func(self, resource: Resource) -> Callable[[Any, Any], Iterable[str]]:
-        gvr, prefix = resource.gvr, _key_prefix(resource.gvr)
+    def _make_watch_event_handler(self, resource: Resource) -> Callable[[Any, Any], Iterable[str]]:
+        gvr, prefix = resource.gvr, _queue_key_prefix(resource.gvr)
 
         def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
@@ -269,7 +274,7 @@ class KwokController:
 
     async def _renew_node_lease(self, name: str) -> Result:
         """Renews the Lease of a node that is driven by Stages."""
-        node, now = self._nodes.get_by_key(name), micro_from_seconds(self._environment.now())
+        node, now = self._nodes.get_by_key(name), micro_time_from_unix_seconds(self._environment.now())
         if node is None or not self._is_simulated_node(node) or not self._has_node_or_pod_stages:
             self._leased.discard(name)
             return Result()
@@ -324,7 +329,7 @@ class KwokController:
         for obj, mistake in self._usages.replace_rules(plural, found):
             self._environment.recorder.event(obj, WARNING, "InvalidUsage", mistake)
         if self._machines is not None:
-            self._machines.set_usage_source(self._usages.container_usage)
+            self._machines.set_resource_usage_provider(self._usages.container_usage)
         return Result()
 
     def _get_lister(self, gvr: tuple[str, str, str]) -> Lister[Any]:
@@ -337,16 +342,18 @@ class KwokController:
 
     def _requeue_all_of_resource(self, gvr: tuple[str, str, str]) -> None:
         for each in self._get_lister(gvr).list():
-            self._environment.enqueue_after(f"{_key_prefix(gvr)}{meta_namespace_key(each)}", 0)
+            self._environment.enqueue_after(f"{_queue_key_prefix(gvr)}{meta_namespace_key(each)}", 0)
 
-    async def _evaluate_queries(self, obj: HasMetadata, lifecycle: StageLifecycle) -> StageEvaluatedObject:
+    async def _evaluate_stage_jq_expressions(
+        self, obj: HasMetadata, lifecycle: StageLifecycle
+    ) -> ObjectWithExpressionResults:
         """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too long."""
         encoded, queries = encode(obj), lifecycle.queries
         if self._machines is None:
             found = evaluate_jq(queries.program, encoded)
         else:
             found = await self._machines.evaluate_jq(queries.program, encoded)
-        return StageEvaluatedObject(encoded, queries.results_by_expression(found), self._conditions)
+        return ObjectWithExpressionResults(encoded, queries.results_by_expression(found), self._conditions)
 
     async def _disable_slow_stages(
         self, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: StageLifecycle
@@ -358,7 +365,7 @@ class KwokController:
         good = []
         for stage in lifecycle.stages:
             try:
-                await self._evaluate_queries(obj, StageLifecycle([stage], self._conditions))
+                await self._evaluate_stage_jq_expressions(obj, StageLifecycle([stage], self._conditions))
             except TimeoutError:
                 about = self._get_lister(RESOURCE).get_by_key(stage.name)
                 if about is not None:
@@ -380,7 +387,7 @@ class KwokController:
         if plan is not None and plan.due > now:
             return Result(plan.due - now)
         try:
-            subject = await self._evaluate_queries(obj, lifecycle)
+            subject = await self._evaluate_stage_jq_expressions(obj, lifecycle)
         except TimeoutError:
             await self._disable_slow_stages(gvr, obj, lifecycle)
             return Result()
@@ -432,5 +439,5 @@ def _has_kwok_annotation(node: HasMetadata | None) -> bool:
     return node is not None and MANAGED in node.metadata.annotations
 
 
-def _key_prefix(gvr: tuple[str, str, str]) -> str:
+def _queue_key_prefix(gvr: tuple[str, str, str]) -> str:
     return f"{'/'.join(gvr)} "

@@ -29,7 +29,7 @@ from kube.controllers.kwok.template_expressions import Functions
 _UNSET: Final = -1
 
 
-class StageEvaluatedObject:
+class ObjectWithExpressionResults:
     """An object together with the results of the Stage expressions for it."""
 
     def __init__(
@@ -63,7 +63,7 @@ class StageLifecycle:
                 queries.append(each)
         self.queries = JqQueries(queries)
 
-    def select_stage(self, subject: StageEvaluatedObject, rng: random.Random) -> Stage | None:
+    def select_stage(self, subject: ObjectWithExpressionResults, rng: random.Random) -> Stage | None:
         """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
         resort.
         """
@@ -77,7 +77,9 @@ class StageLifecycle:
         return rng.choices(fitting, [max(weight, 0) for weight in weights])[0]
 
 
-def compute_stage_delay(stage: Stage, subject: StageEvaluatedObject, now: float, rng: random.Random) -> float:
+def compute_stage_delay(
+    stage: Stage, subject: ObjectWithExpressionResults, now: float, rng: random.Random
+) -> float:
     """Returns the seconds until the Stage runs."""
     spec = stage.spec.delay
     shortest = _resolve_duration(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
@@ -93,7 +95,7 @@ def compute_stage_delay(stage: Stage, subject: StageEvaluatedObject, now: float,
     return max(longest if longest <= shortest else rng.uniform(shortest, longest), 0.0)
 
 
-def render_patch(patch: StagePatch, subject: StageEvaluatedObject, functions: Functions) -> Any:
+def render_patch(patch: StagePatch, subject: ObjectWithExpressionResults, functions: Functions) -> Any:
     """Renders the patch template and nests it under ``patch.root``. Raises TemplateError or YamlError."""
     found = msgspec.json.decode(
         yaml_to_json(render(patch.template.strip(), subject.tree, functions).encode())
@@ -126,7 +128,7 @@ def _jq_expression(source: ExpressionFrom) -> str:
     return source.expression_from if source.jq is None else source.jq.expression
 
 
-def _stage_matches(stage: Stage, subject: StageEvaluatedObject) -> bool:
+def _stage_matches(stage: Stage, subject: ObjectWithExpressionResults) -> bool:
     selector = stage.spec.selector
     assert selector is not None
     metadata: Mapping[str, Any] = subject.tree["metadata"]
@@ -142,14 +144,14 @@ def _stage_matches(stage: Stage, subject: StageEvaluatedObject) -> bool:
     )
 
 
-def _cel_condition_holds(expression: str, subject: StageEvaluatedObject) -> bool:
+def _cel_condition_holds(expression: str, subject: ObjectWithExpressionResults) -> bool:
     try:
         return subject.evaluate_cel(expression) is True
     except EvaluationError:
         return False
 
 
-def _jq_condition_holds(condition: JqQuerySpec, subject: StageEvaluatedObject) -> bool:
+def _jq_condition_holds(condition: JqQuerySpec, subject: ObjectWithExpressionResults) -> bool:
     found = subject.jq_results(condition.key) or ()
     texts = [str(value).lower() if isinstance(value, bool) else str(value) for value in found]
     match condition.operator:
@@ -162,7 +164,7 @@ def _jq_condition_holds(condition: JqQuerySpec, subject: StageEvaluatedObject) -
     return not texts
 
 
-def _compute_stage_weight(stage: Stage, subject: StageEvaluatedObject) -> int:
+def _compute_stage_weight(stage: Stage, subject: ObjectWithExpressionResults) -> int:
     spec = stage.spec
     if spec.weight_from is None:
         return spec.weight
@@ -175,7 +177,7 @@ def _compute_stage_weight(stage: Stage, subject: StageEvaluatedObject) -> int:
         return _UNSET
 
 
-def _evaluate_expression_from(source: ExpressionFrom, subject: StageEvaluatedObject) -> Any:
+def _evaluate_expression_from(source: ExpressionFrom, subject: ObjectWithExpressionResults) -> Any:
     """Returns the expression's value, or None if it has no result or fails."""
     if source.cel is not None:
         with suppress(EvaluationError):
@@ -185,7 +187,7 @@ def _evaluate_expression_from(source: ExpressionFrom, subject: StageEvaluatedObj
 
 
 def _resolve_duration(
-    milliseconds: int | None, source: ExpressionFrom | None, subject: StageEvaluatedObject, now: float
+    milliseconds: int | None, source: ExpressionFrom | None, subject: ObjectWithExpressionResults, now: float
 ) -> float | None:
     """Returns a delay in seconds, or None if none is given. The expression ``source`` may yield a duration,
     or a timestamp to wait for. ``milliseconds`` is the fallback.

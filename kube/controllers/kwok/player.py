@@ -14,7 +14,7 @@ from kube.client.interface import Patch
 from kube.client.typed import PATCH_TYPES
 from kube.controllers.framework.interface import Environment
 from kube.controllers.kwok.addresses import PodIPAllocator
-from kube.controllers.kwok.lifecycle import StageEvaluatedObject, apply_finalizer_changes, render_patch
+from kube.controllers.kwok.lifecycle import ObjectWithExpressionResults, apply_finalizer_changes, render_patch
 from kube.controllers.kwok.stage import StagePatch, StageStep
 
 VERSION: Final = "v0.8.0"
@@ -47,7 +47,7 @@ class StageExecutor:
         self.addresses = PodIPAllocator(listers.lister(Node), listers.lister(Pod), of_node)
 
     async def execute_step(
-        self, step: StageStep, gvr: tuple[str, str, str], obj: Any, subject: StageEvaluatedObject
+        self, step: StageStep, gvr: tuple[str, str, str], obj: Any, subject: ObjectWithExpressionResults
     ) -> None:
         """Executes one step. Raises ApiError, or ValueError for an invalid template."""
         metadata, client = obj.metadata, self._client

@@ -34,12 +34,16 @@ from kube.controllers.nodelifecycle.pods import (
 from kube.controllers.nodelifecycle.roster import NodeTracker, ObservedNode
 from kube.controllers.nodelifecycle.taints import (
     Changes,
-    compute_immediate_taint_changes,
     compute_readiness_taint_changes,
     plan_no_execute_removal,
+    plan_unthrottled_taint_changes,
     write_taints,
 )
-from kube.controllers.nodelifecycle.zones import EvictionRates, ZoneHealthTracker, update_zones
+from kube.controllers.nodelifecycle.zones import (
+    EvictionRates,
+    ZoneHealthTracker,
+    update_zone_states_and_rates,
+)
 
 _LOG: Final = get_logger(__name__)
 
@@ -95,7 +99,7 @@ class NodeLifecycleController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Node, self._keys_for_node),
+            Watch(Node, self._queue_keys_for_node_change),
             Watch(Pod, self._queue_keys_for_pod_change, INDEX),
             Watch(Lease, self._on_lease_change),
         )
@@ -105,7 +109,7 @@ class NodeLifecycleController:
             self._roster.record_lease_renewal(new, self._environment.monotonic())
         return ()
 
-    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None:
             return (MONITOR,)
         key = f"{NODE_PREFIX}{new.metadata.name}"
@@ -147,7 +151,7 @@ class NodeLifecycleController:
             return await self._apply_queued_taints()
         if key.startswith(NODE_PREFIX):
             if (node := self._nodes.get("", key.removeprefix(NODE_PREFIX))) is not None:
-                await self._update_taints(compute_immediate_taint_changes, node)
+                await self._update_taints(plan_unthrottled_taint_changes, node)
         else:
             await self._sync_bound_pod(key.removeprefix(POD_PREFIX))
         return Result()
@@ -336,7 +340,7 @@ class NodeLifecycleController:
             if is_counted:
                 ready.setdefault(key, []).extend([is_ready] * nodes)
         self._zones = populated
-        verdict = update_zones(self._zones, ready, self._config.rates, now)
+        verdict = update_zone_states_and_rates(self._zones, ready, self._config.rates, now)
         if verdict.left_full:
             for known in self._known.values():
                 known.health.probe = now

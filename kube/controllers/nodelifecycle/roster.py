@@ -43,7 +43,7 @@ class ObservedNode(Struct):
         return cls(node, zone_key(labels), ready, is_ready, EXCLUDE_DISRUPTION_LABEL not in labels, health)
 
     @property
-    def zone_count_key(self) -> tuple[str, bool, bool]:
+    def zone_and_readiness_key(self) -> tuple[str, bool, bool]:
         """The key by which nodes are counted: (zone, whether the node affects the zone's state, whether the
         node is ready).
         """
@@ -69,11 +69,11 @@ class NodeTracker:
         self.nodes[name] = known
         if name not in self._unmonitored:
             self._monitored[name] = known
-        self.shares[known.zone_count_key] += 1
+        self.shares[known.zone_and_readiness_key] += 1
         self.unsettled[name] = None
 
     def remove(self, name: str) -> None:
-        share = self.nodes.pop(name).zone_count_key
+        share = self.nodes.pop(name).zone_and_readiness_key
         self.unsettled.pop(name, None)
         self._monitored.pop(name, None)
         self.shares[share] -= 1
@@ -82,7 +82,7 @@ class NodeTracker:
 
     def iter_changed_nodes(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
         """Yields the nodes that were added or changed since the last complete iteration."""
-        yield from _iter_replaced_elements(nodes, self._listed)
+        yield from _iter_changed_elements(nodes, self._listed)
         self._listed = nodes
 
     def record_heartbeat(
@@ -106,7 +106,7 @@ class NodeTracker:
         return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
-def _iter_replaced_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
+def _iter_changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
     """Yields each element of ``now`` that is not identical to the element at the same index in ``before``."""
     if len(now) != len(before):
         return iter(now)

@@ -70,7 +70,7 @@ def plan_no_execute_removal(node: Node) -> Changes:
     return (), plan_no_execute_taints(node, "True")[1]
 
 
-def compute_immediate_taint_changes(node: Node) -> Changes:
+def plan_unthrottled_taint_changes(node: Node) -> Changes:
     """Returns the taint changes that are not rate-limited. These are all NoSchedule changes, plus the removal
     of NoExecute taints if the node is ready.
 

@@ -124,7 +124,7 @@ class FullDisruptionTransition(Struct, frozen=True):
     left_full: bool = False
 
 
-def update_zones(
+def update_zone_states_and_rates(
     zones: Mapping[str, ZoneHealthTracker],
     ready: Mapping[str, Sequence[bool]],
     rates: EvictionRates,

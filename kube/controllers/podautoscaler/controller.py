@@ -99,7 +99,7 @@ class _AutoscalerStatusBuilder:
         )
 
 
-def _keys_for_autoscaler(
+def _queue_keys_for_autoscaler_change(
     old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None
 ) -> Iterable[str]:
     """Ignores status-only updates, so that the controller's own writes do not requeue an autoscaler."""
@@ -125,7 +125,9 @@ class HorizontalPodAutoscalerController:
         self._meter = ControllerMetrics(environment.metrics, "horizontal_pod_autoscaler_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return Watch(HorizontalPodAutoscaler, _keys_for_autoscaler), Watch(Pod, lambda _old, _new: ())
+        return Watch(HorizontalPodAutoscaler, _queue_keys_for_autoscaler_change), Watch(
+            Pod, lambda _old, _new: ()
+        )
 
     def differences(self) -> Iterable[str]:
         return describe_keys_missing_from_cache(self._histories, self._autoscalers)
@@ -247,7 +249,7 @@ class HorizontalPodAutoscalerController:
             look.update_condition(
                 SCALED_TO_ZERO, True, SCALED_TO_ZERO, "the HPA controller scaled the workload to zero"
             )
-        look.action = _action_label(current, wanted)
+        look.action = _scale_direction_metric_label(current, wanted)
         self._recorder.event(autoscaler, NORMAL, "SuccessfulRescale", text)
         self._histories[meta_namespace_key(autoscaler)].changes.append((look.monotonic, wanted - current))
         return look.build_status(current, wanted, rescaled=True)
@@ -274,7 +276,9 @@ class HorizontalPodAutoscalerController:
             try:
                 answers.append(await compute_replicas_for_metric(question, metric))
                 statuses.append(answers[-1].status)
-                action = _action_label(autoscaler.status.current_replicas or 0, answers[-1].replicas)
+                action = _scale_direction_metric_label(
+                    autoscaler.status.current_replicas or 0, answers[-1].replicas
+                )
                 labels = (action, "none", metric.type)
             except MetricEvaluationError as error:
                 failures[number] = error
@@ -361,7 +365,7 @@ def _can_scale_from_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> boo
     )
 
 
-def _action_label(current: int, wanted: int) -> str:
+def _scale_direction_metric_label(current: int, wanted: int) -> str:
     if wanted == current:
         return "none"
     return "scale_up" if wanted > current else "scale_down"

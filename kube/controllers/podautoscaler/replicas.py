@@ -72,7 +72,7 @@ def _is_cpu_sample_from_startup(pod: Pod, usage: PodMetricSample, now: float) ->
     return condition.status == "False" and to_seconds(started) + READINESS_DELAY > changed
 
 
-def _group_pods(
+def _group_pods_by_readiness(
     pods: Iterable[Pod], usages: Mapping[str, PodMetricSample], resource: str, now: float
 ) -> _PodsByReadiness:
     groups = _PodsByReadiness({}, [], [])
@@ -126,7 +126,7 @@ def propose_replicas(
     """
     if not pods:
         raise MetricError(_NO_PODS_MESSAGE)
-    groups = _group_pods(pods, usages, target.resource, now)
+    groups = _group_pods_by_readiness(pods, usages, target.resource, now)
     if not groups.used:
         raise MetricError("did not receive metrics for targeted pods (pods might be unready)")
     requested = (

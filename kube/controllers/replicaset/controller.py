@@ -86,14 +86,14 @@ class ReplicaSetController:
             self._replacements.was_recently_replaced(key)
             or has_recently_rejected_pod(pods, self._environment.now())
         ):
-            pause = self._replacements.reserve_or_get_delay(key) or None
+            pause = self._replacements.reserve_replacement_or_get_delay(key) or None
         if owner.metadata.deletion_timestamp is None and pause is None:
             error = await self._manage_replicas(owner, active)
         status, wait = calculate_status(
             self._kind, owner, active, terminating, error=error, now=self._environment.now()
         )
         more = abs(len(active) - (owner.spec.replicas or 0)) > BURST
-        self._pacing.delay_by_scanned_pod_count(key, owner.metadata.generation, len(pods), more=more)
+        self._pacing.throttle_by_pod_count(key, owner.metadata.generation, len(pods), more=more)
         if status != owner.status:
             await self._environment.client.update_status(replace(owner, status=status))
         if error is not None:
@@ -111,7 +111,7 @@ class ReplicaSetController:
             doomed = pod_ranking.pods_to_delete(
                 active, self._find_related_pods(owner), min(excess, BURST), now
             )
-            for ratio in pod_ranking.deletion_age_ratios(doomed, active, now) if wanted else ():
+            for ratio in pod_ranking.ages_relative_to_youngest_pod(doomed, active, now) if wanted else ():
                 self._meter.observe("sorting_deletion_age_ratio", ratio)
             return (await self._control.delete(owner, doomed)).error
         return None

@@ -15,7 +15,7 @@ from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
-from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_key_func
+from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_event_handler
 from kube.controllers.framework.interface import (
     Environment,
     Result,
@@ -95,8 +95,8 @@ class StatefulSetController:
         return (
             Watch(StatefulSet, own_key, OWNER_INDEXES),
             Watch(Pod, partial(self._owner_keys_for_pod_change, observe()), INDEXES),
-            Watch(ControllerRevision, make_revision_key_func(observe()), INDEXES),
-            Watch(PersistentVolumeClaim, self._keys_for_pvc),
+            Watch(ControllerRevision, make_revision_event_handler(observe()), INDEXES),
+            Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change),
         )
 
     def _owner_keys_for_pod_change(
@@ -117,7 +117,7 @@ class StatefulSetController:
         waiting = self._sets.get(namespace, name)
         return () if waiting is None else (meta_namespace_key(waiting),)
 
-    def _keys_for_pvc(
+    def _queue_keys_for_pvc_change(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         """Enqueues the StatefulSets that may have to recreate a deleted PVC."""
@@ -177,7 +177,7 @@ class StatefulSetController:
         step = plan_next_pod_actions(view)
         wait = self._apply_replacement_backoff(key, step)
         revised, error = await self._apply_plan(view, step, templates)
-        self._pacing.delay_by_scanned_pod_count(key, stateful_set.metadata.generation, len(pods))
+        self._pacing.throttle_by_pod_count(key, stateful_set.metadata.generation, len(pods))
         status = calculate_status(view, revised)
         if status != replace(stateful_set.status, conditions=()):
             await self._client.update_status(replace(stateful_set, status=status))
@@ -196,7 +196,7 @@ class StatefulSetController:
         evicted = self._evicted.get(key, set())
         names = [pod.metadata.name for pod in step.ended if failed_before_running(pod)]
         names += [name for name in created if name in evicted]
-        waits = {name: self._replacements.reserve_or_get_delay(key, name) for name in names}
+        waits = {name: self._replacements.reserve_replacement_or_get_delay(key, name) for name in names}
         evicted.difference_update(name for name, wait in waits.items() if not wait)
         step.ended = [pod for pod in step.ended if not waits.get(pod.metadata.name)]
         step.create = [ordinal for name, ordinal in created.items() if not waits.get(name)]

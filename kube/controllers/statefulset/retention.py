@@ -13,7 +13,7 @@ from kube.controllers.statefulset.identity import desired_ordinals, get_ordinal
 DELETE: Final = "Delete"
 
 
-def _refers_to_name(reference: OwnerReference, obj: Any) -> bool:
+def _matches_kind_and_name(reference: OwnerReference, obj: Any) -> bool:
     """Returns whether the reference matches the object's kind and name, ignoring the UID."""
     found = (reference.api_version, reference.kind, reference.name)
     return found == (obj.api_version, obj.kind, obj.metadata.name)
@@ -22,7 +22,7 @@ def _refers_to_name(reference: OwnerReference, obj: Any) -> bool:
 def is_owned_by_previous_pod(claim: PersistentVolumeClaim, pod: Pod) -> bool:
     """Returns whether the PVC is owned by an earlier pod of the same name, and is therefore about to be deleted."""
     return any(
-        _refers_to_name(reference, pod) and reference.uid != pod.metadata.uid
+        _matches_kind_and_name(reference, pod) and reference.uid != pod.metadata.uid
         for reference in claim.metadata.owner_references
     )
 
@@ -41,8 +41,8 @@ def has_other_controller(claim: PersistentVolumeClaim, stateful_set: StatefulSet
     """Returns whether another controller manages the PVC, in which case the retention policy is ignored."""
     return any(
         reference.controller
-        and not _refers_to_name(reference, stateful_set)
-        and not _refers_to_name(reference, pod)
+        and not _matches_kind_and_name(reference, stateful_set)
+        and not _matches_kind_and_name(reference, pod)
         for reference in claim.metadata.owner_references
     )
 
@@ -55,14 +55,14 @@ def desired_owner_references(
     if not held and not policy_deletes_pvcs(stateful_set):
         return held
     if is_owned_by_previous_pod(claim, pod) or any(
-        _refers_to_name(reference, stateful_set) and reference.uid != stateful_set.metadata.uid
+        _matches_kind_and_name(reference, stateful_set) and reference.uid != stateful_set.metadata.uid
         for reference in held
     ):
         return held
     others = tuple(
         reference
         for reference in held
-        if not _refers_to_name(reference, stateful_set) and not _refers_to_name(reference, pod)
+        if not _matches_kind_and_name(reference, stateful_set) and not _matches_kind_and_name(reference, pod)
     )
     if policy is None or has_other_controller(claim, stateful_set, pod):
         return others

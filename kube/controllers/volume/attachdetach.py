@@ -97,10 +97,10 @@ class AttachDetachController:
             Watch(PersistentVolume, own_key),
             Watch(
                 VolumeAttachment,
-                _keys_for_attachment,
+                _queue_keys_for_attachment_change,
                 {ATTACHMENTS_BY_VOLUME: attachment_volume_key, ATTACHMENTS_BY_NODE: _index_by_node_name},
             ),
-            Watch(Node, self._keys_for_node),
+            Watch(Node, self._queue_keys_for_node_change),
             Watch(CSIDriver),
         )
 
@@ -116,13 +116,13 @@ class AttachDetachController:
         claimed = [claim.spec.volume_name for claim in found if claim is not None and claim.spec.volume_name]
         return (*claimed, *inline_volumes_by_name(pod))
 
-    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
         """Enqueues the volumes that may now be detached from the node. If the node has just got the
         controller-managed-attach-detach annotation, enqueues the volumes of all its pods.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
-        if new is not None and _is_controller_managed(new) and not _is_controller_managed(old):
+        if new is not None and _node_uses_attach_controller(new) and not _node_uses_attach_controller(old):
             pods = self._pods.by_index(BY_NODE, new.metadata.name)
             return [name for pod in pods for name in self._volume_keys_for_pod_change(None, pod)]
         if old is None or (
@@ -190,11 +190,11 @@ class AttachDetachController:
             pods = self._pods.by_index(BY_CLAIM, object_key(reference.namespace, reference.name))
         users: dict[str, list[Pod]] = {}
         for pod in pods:
-            if _needs_volumes_attached(pod) and self._should_track_node_pods(pod.spec.node_name):
+            if _needs_volumes_attached(pod) and self._manages_attachments_on_node(pod.spec.node_name):
                 users.setdefault(pod.spec.node_name, []).append(pod)
         return users
 
-    def _should_track_node_pods(self, name: str) -> bool:
+    def _manages_attachments_on_node(self, name: str) -> bool:
         """Returns whether this controller attaches volumes for the pods on this node. For a deleted node, it
         does as long as the node has VolumeAttachments.
         """
@@ -202,7 +202,7 @@ class AttachDetachController:
         return (
             any(self._attachments.by_index(ATTACHMENTS_BY_NODE, name))
             if node is None
-            else _is_controller_managed(node)
+            else _node_uses_attach_controller(node)
         )
 
     # Detaching
@@ -348,7 +348,7 @@ class AttachDetachController:
             )
 
 
-def _is_controller_managed(node: Node | None) -> bool:
+def _node_uses_attach_controller(node: Node | None) -> bool:
     """Returns whether the node's kubelet delegates attaching volumes to this controller."""
     return node is not None and ATTACH_DETACH_ANNOTATION in node.metadata.annotations
 
@@ -368,6 +368,8 @@ def _index_by_node_name(attachment: VolumeAttachment) -> tuple[str, ...]:
     return (attachment.spec.node_name,)
 
 
-def _keys_for_attachment(old: VolumeAttachment | None, new: VolumeAttachment | None) -> Iterable[str]:
+def _queue_keys_for_attachment_change(
+    old: VolumeAttachment | None, new: VolumeAttachment | None
+) -> Iterable[str]:
     attachment = old if new is None else new
     return () if attachment is None else attachment_volume_key(attachment)

@@ -24,7 +24,7 @@ from kube.api.helpers.volumes import (
     STORAGE_CLASS,
     STORAGE_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,
-    get_mismatch_reason,
+    explain_pv_pvc_mismatch,
     get_pvc_storage_class_name,
     is_binding_candidate,
     is_bound_to,
@@ -159,7 +159,7 @@ def _next_step_for_prebound_pvc(
     if volume.spec.claim_ref is not None:
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
         return PVCBindingAction(phase=PENDING, event=(WARNING, "FailedBinding", message))
-    fault = get_mismatch_reason(volume, claim)
+    fault = explain_pv_pvc_mismatch(volume, claim)
     if fault:
         message = f'Cannot bind to requested volume "{volume.metadata.name}": {fault}'
         return PVCBindingAction(phase=PENDING, event=(WARNING, "VolumeMismatch", message))

@@ -22,7 +22,7 @@ class EphemeralPVCError(NotYetError):
     """A pod's ephemeral PVC can't be created, because the server rejected it or its name is taken."""
 
 
-def _keys_for_pod(old: Pod | None, new: Pod | None) -> Iterable[str]:
+def _queue_keys_for_pod_change(old: Pod | None, new: Pod | None) -> Iterable[str]:
     if old is not None or new is None or not has_ephemeral_volume(new):
         return ()
     return own_key(old, new)
@@ -42,9 +42,12 @@ class EphemeralVolumeController:
         self._meter = ControllerMetrics(environment.metrics, "ephemeral_volume_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Pod, _keys_for_pod, INDEX), Watch(PersistentVolumeClaim, self._keys_for_pvc))
+        return (
+            Watch(Pod, _queue_keys_for_pod_change, INDEX),
+            Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change),
+        )
 
-    def _keys_for_pvc(
+    def _queue_keys_for_pvc_change(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         """Enqueues the pods that use a deleted PVC."""

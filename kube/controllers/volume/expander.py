@@ -7,7 +7,7 @@ The resizing itself is done by a CSI driver's external-resizer. For the default 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from kube.api.helpers.csi_migration import migrated_plugin
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.helpers.volumes import BOUND, requested_storage
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.apimachinery.quantity import parse_quantity
@@ -23,7 +23,7 @@ def _current_capacity(claim: PersistentVolumeClaim) -> int:
     return parse_quantity(claim.status.capacity.get("storage", "0"))
 
 
-def _keys_for_expanded_pvc(
+def _queue_keys_for_expanded_pvc(
     old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
 ) -> Iterable[str]:
     """Enqueues a bound PVC whose storage request has increased."""
@@ -45,17 +45,17 @@ class ExpandController:
         self._volumes = environment.listers.lister(PersistentVolume)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PersistentVolumeClaim, _keys_for_expanded_pvc), Watch(PersistentVolume))
+        return (Watch(PersistentVolumeClaim, _queue_keys_for_expanded_pvc), Watch(PersistentVolume))
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
-        if claim is None or not _keys_for_expanded_pvc(None, claim):
+        if claim is None or not _queue_keys_for_expanded_pvc(None, claim):
             return Result()
         volume = self._volumes.get("", claim.spec.volume_name)
         reference = None if volume is None else volume.spec.claim_ref
         if volume is None or reference is None or reference.uid != claim.metadata.uid:
             raise NotYetError(f"persistent Volume is not bound to PVC being updated : {key}")
-        plugin = migrated_plugin(volume.spec)
+        plugin = find_csi_migrated_plugin(volume.spec)
         if plugin is None:
             text = "waiting for an external controller to expand this PVC"
         else:

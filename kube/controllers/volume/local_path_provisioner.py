@@ -122,14 +122,14 @@ class LocalPathProvisioner:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, self._keys_for_pvc),
-            Watch(PersistentVolume, _keys_for_released_volume),
+            Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change),
+            Watch(PersistentVolume, _queue_keys_for_released_volume),
             Watch(StorageClass),
             Watch(Node),
-            Watch(Namespace, _keys_for_default_namespace),
+            Watch(Namespace, _queue_key_to_install_default_class),
         )
 
-    def _keys_for_pvc(
+    def _queue_keys_for_pvc_change(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         if new is None or new.metadata.annotations.get(STORAGE_PROVISIONER) not in PROVISIONERS:
@@ -145,7 +145,7 @@ class LocalPathProvisioner:
                 await self._sync_pvc(claim)
         else:
             volume = self._volumes.get("", key)
-            if volume is not None and _keys_for_released_volume(None, volume):
+            if volume is not None and _queue_keys_for_released_volume(None, volume):
                 await delete(self._client, volume)
         return Result()
 
@@ -202,7 +202,9 @@ class LocalPathProvisioner:
         self._recorder.event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
 
-def _keys_for_released_volume(_: PersistentVolume | None, volume: PersistentVolume | None) -> tuple[str, ...]:
+def _queue_keys_for_released_volume(
+    _: PersistentVolume | None, volume: PersistentVolume | None
+) -> tuple[str, ...]:
     """Enqueues a released volume that this provisioner should delete."""
     if (
         volume is None
@@ -215,7 +217,7 @@ def _keys_for_released_volume(_: PersistentVolume | None, volume: PersistentVolu
     return (volume.metadata.name,)
 
 
-def _keys_for_default_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
+def _queue_key_to_install_default_class(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
     """Triggers the installation of the default StorageClass at startup. Returns its work queue key ("") when
     the ``default`` namespace is first seen.
     """

@@ -90,17 +90,17 @@ class PersistentVolumeController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, self._keys_for_pvc, {UNBOUND: _index_unbound_claim}),
+            Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change, {UNBOUND: _index_unbound_claim}),
             Watch(
                 PersistentVolume,
                 self._queue_keys_for_volume_change,
                 {OF_CLAIM: _claim_key, FREE: _index_unclaimed_by_class},
             ),
-            Watch(StorageClass, self._keys_for_storage_class),
+            Watch(StorageClass, self._queue_keys_for_storage_class_change),
             Watch(Pod, None, INDEX),
         )
 
-    def _keys_for_pvc(
+    def _queue_keys_for_pvc_change(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         (key,) = own_key(old, new)
@@ -124,7 +124,9 @@ class PersistentVolumeController:
             keys |= dict.fromkeys(wanting)
         return keys
 
-    def _keys_for_storage_class(self, old: StorageClass | None, new: StorageClass | None) -> Iterable[str]:
+    def _queue_keys_for_storage_class_change(
+        self, old: StorageClass | None, new: StorageClass | None
+    ) -> Iterable[str]:
         (name,) = own_key(old, new)
         return (*self._find_unbound_claim_keys(name), *self._find_unbound_claim_keys(""))
 
@@ -187,7 +189,7 @@ class PersistentVolumeController:
         phase = next_volume_phase(volume, claim)
         if phase == PENDING:
             assert claim is not None
-            self._enqueue_pvc_or_warn(volume, claim)
+            self._enqueue_pvc_if_volume_mode_matches(volume, claim)
         elif phase == RELEASED:
             if volume.status.phase not in (RELEASED, FAILED):
                 volume = await self._set_phase(volume, RELEASED)
@@ -219,7 +221,9 @@ class PersistentVolumeController:
             )
         return None
 
-    def _enqueue_pvc_or_warn(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
+    def _enqueue_pvc_if_volume_mode_matches(
+        self, volume: PersistentVolume, claim: PersistentVolumeClaim
+    ) -> None:
         if has_same_volume_mode(volume, claim):
             self._enqueue_after(meta_namespace_key(claim), 0)
             return
@@ -248,7 +252,7 @@ class PersistentVolumeController:
 
     async def _recycle_volume(self, volume: PersistentVolume) -> None:
         """Recycles a volume without running a recycler pod, because simulated volumes have no content."""
-        users = self._find_leftover_pods(volume)
+        users = self._find_pods_using_deleted_pvc(volume)
         if users:
             message = f"Volume is used by pods: {','.join(users)}"
             self._recorder.event(volume, NORMAL, "VolumeFailedRecycle", message)
@@ -262,7 +266,7 @@ class PersistentVolumeController:
         self._recorder.event(volume, NORMAL, "VolumeRecycled", "Volume recycled")
         await self._unbind(volume)
 
-    def _find_leftover_pods(self, volume: PersistentVolume) -> list[str]:
+    def _find_pods_using_deleted_pvc(self, volume: PersistentVolume) -> list[str]:
         """Returns the pods that still use the volume after its PVC was deleted. Pods that use a newer PVC
         with the same name don't count.
         """

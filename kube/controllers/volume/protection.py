@@ -42,7 +42,7 @@ _UNUSED_CONDITION: Final = PersistentVolumeClaimCondition(
 )
 
 
-def _make_finalizer_key_func(finalizer: str) -> Any:
+def _make_finalizer_event_handler(finalizer: str) -> Any:
     """Returns a ``Watch.keys`` function that enqueues an object if the finalizer may have to be added or
     removed.
     """
@@ -82,10 +82,10 @@ class ClaimProtection:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PersistentVolumeClaim, own_key),
-            Watch(Pod, self._keys_for_pod, INDEX),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEX),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the PVCs of a pod that was added, has terminated or was deleted."""
         if old is None or new is None:
             pod = old or new
@@ -99,7 +99,7 @@ class ClaimProtection:
         claim = self._claims.get_by_key(key)
         if claim is None:
             return Result()
-        if not _make_finalizer_key_func(CLAIM_FINALIZER)(None, claim):
+        if not _make_finalizer_event_handler(CLAIM_FINALIZER)(None, claim):
             await self._update_unused_condition(key, claim)
             return Result()
         if claim.metadata.deletion_timestamp is not None:
@@ -162,11 +162,11 @@ class VolumeProtection:
         self._volumes = environment.listers.lister(PersistentVolume)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PersistentVolume, _make_finalizer_key_func(VOLUME_FINALIZER)),)
+        return (Watch(PersistentVolume, _make_finalizer_event_handler(VOLUME_FINALIZER)),)
 
     async def reconcile(self, key: str) -> Result:
         volume = self._volumes.get("", key)
-        if volume is None or not _make_finalizer_key_func(VOLUME_FINALIZER)(None, volume):
+        if volume is None or not _make_finalizer_event_handler(VOLUME_FINALIZER)(None, volume):
             return Result()
         if volume.metadata.deletion_timestamp is None or volume.status.phase != BOUND:
             await self._client.update(_with_desired_finalizer(volume, VOLUME_FINALIZER))
@@ -189,14 +189,14 @@ class AttributesClassProtection:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(VolumeAttributesClass, _make_finalizer_key_func(CLASS_FINALIZER)),
+            Watch(VolumeAttributesClass, _make_finalizer_event_handler(CLASS_FINALIZER)),
             Watch(PersistentVolumeClaim, _keys_for_released_class_names),
             Watch(PersistentVolume, _keys_for_released_class_names),
         )
 
     async def reconcile(self, key: str) -> Result:
         found = self._classes.get("", key)
-        if found is None or not _make_finalizer_key_func(CLASS_FINALIZER)(None, found):
+        if found is None or not _make_finalizer_event_handler(CLASS_FINALIZER)(None, found):
             return Result()
         if found.metadata.deletion_timestamp is not None:
             if any(

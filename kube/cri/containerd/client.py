@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any, Final
 
 from kube.base.extras import build_pip_install_command
-from kube.cri.containerd.messages import encode_fields
+from kube.cri.containerd.messages import encode_positional_protobuf_message
 from kube.cri.interface import NotFoundError, RuntimeServiceError
 
 try:
@@ -43,7 +43,7 @@ class CRICallError(RuntimeServiceError):
         self.detail = detail
 
 
-class UnknownIdError(CRICallError, NotFoundError):
+class CRIObjectNotFoundError(CRICallError, NotFoundError):
     """The runtime has no such sandbox, container or image."""
 
 
@@ -69,7 +69,7 @@ class ContainerdClient:
         """
         send: Any = self._get_channel().unary_unary(f"/runtime.v1.{method}")
         try:
-            response: bytes = await send(encode_fields(*arguments), timeout=seconds)
+            response: bytes = await send(encode_positional_protobuf_message(*arguments), timeout=seconds)
         except grpc.aio.AioRpcError as error:
             raise _to_call_error(error) from None
         return response
@@ -97,4 +97,4 @@ def _to_call_error(error: grpc.aio.AioRpcError) -> CRICallError:
     detail = error.details() or ""
     if code is grpc.StatusCode.DEADLINE_EXCEEDED and detail == "Deadline Exceeded":
         detail = "context deadline exceeded"
-    return (UnknownIdError if code is grpc.StatusCode.NOT_FOUND else CRICallError)(name, detail)
+    return (CRIObjectNotFoundError if code is grpc.StatusCode.NOT_FOUND else CRICallError)(name, detail)

@@ -167,7 +167,7 @@ class ContainerdDaemon:
 
     async def install_resolv_conf(self, resolv_conf: str) -> None:
         """Installs the node's ``/etc/resolv.conf``, which containerd uses to resolve registries. Raises
-        MachineError.
+        NodeCommandError.
         """
         await self.machine.run("sh", "-ec", _RESOLV_CONF_SCRIPT, stdin=resolv_conf.encode())
 
@@ -205,7 +205,7 @@ class ContainerdDaemon:
         return True
 
     async def import_image(self, archive: Path) -> None:
-        """Imports an image from a ``docker save`` archive, given by its absolute path. Raises MachineError."""
+        """Imports an image from a ``docker save`` archive, given by its absolute path. Raises NodeCommandError."""
         await self.machine.run("ctr", "--namespace", "k8s.io", "images", "import", str(archive))
 
     async def add_pause_image(self) -> None:

@@ -10,7 +10,7 @@ from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.fields import Container
-from kube.cri.containerd.messages import decode, decode_first_field
+from kube.cri.containerd.messages import decode, decode_first_protobuf_field
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
 
 POD_UID: Final = "io.kubernetes.pod.uid"
@@ -70,7 +70,7 @@ class ContainerEvents:
         response = await self._client.call("RuntimeService/ListContainers")
         return {
             each.id: (each.labels.get(POD_UID, ""), _EVENT_TYPE_BY_STATE[each.state])
-            for each in decode_first_field(tuple[Container, ...], response)
+            for each in decode_first_protobuf_field(tuple[Container, ...], response)
         }
 
     def _emit_state_change_events(self, known: Known, found: Known) -> Known:

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from kube.apimachinery.gofmt import quote
 from kube.cri.containerd.client import ContainerdClient, CRICallError
-from kube.cri.containerd.messages import decode, decode_first_field
+from kube.cri.containerd.messages import decode, decode_first_protobuf_field
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.stats import ImageFsInfo
 
@@ -20,7 +20,7 @@ class CRIImages:
         self._before_pull = before_pull
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        image: Image | None = decode_first_field(
+        image: Image | None = decode_first_protobuf_field(
             Image | None, await self._client.call("ImageService/ImageStatus", spec)
         )
         return image
@@ -35,13 +35,13 @@ class CRIImages:
             if error.code == "Unknown":
                 raise RuntimeServiceError(error.detail) from None
             raise
-        image = await self.image_status(ImageSpec(decode_first_field(str, response)))
+        image = await self.image_status(ImageSpec(decode_first_protobuf_field(str, response)))
         if image is None:
             raise RuntimeServiceError(f"imageRef of image {quote(spec.image)} is not set")
         return image
 
     async def list_images(self) -> tuple[Image, ...]:
-        images: tuple[Image, ...] = decode_first_field(
+        images: tuple[Image, ...] = decode_first_protobuf_field(
             tuple[Image, ...], await self._client.call("ImageService/ListImages")
         )
         return images

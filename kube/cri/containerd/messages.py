@@ -54,7 +54,7 @@ def _field_specs(kind: type[msgspec.Struct]) -> tuple[_ProtobufField, ...]:
 # Encoding
 
 
-def encode_fields(*values: Any) -> bytes:
+def encode_positional_protobuf_message(*values: Any) -> bytes:
     """Encodes a message whose fields 1, 2, 3, … have these values. None omits a field."""
     return b"".join(
         [_encode_field(number, value) for number, value in enumerate(values, 1) if value is not None]
@@ -69,7 +69,9 @@ def encode(message: msgspec.Struct) -> bytes:
             continue
         if name in NAMES:
             value = NAMES[name].index(value)
-        part = _encode_field(number, encode_fields(value) if kind == int | None else value)
+        part = _encode_field(
+            number, encode_positional_protobuf_message(value) if kind == int | None else value
+        )
         for each in reversed(outer):
             part = encode_bytes_field(each, part)
         parts.append(part)
@@ -96,14 +98,14 @@ def _encode_field(number: int, value: Any) -> bytes:
             return encode_bytes_field(number, encode(value))
         case Mapping():
             value = tuple(value.items())
-    items = (encode_fields(*item) if isinstance(item, tuple) else item for item in value)
+    items = (encode_positional_protobuf_message(*item) if isinstance(item, tuple) else item for item in value)
     return b"".join([_encode_field(number, item) for item in items])
 
 
 # Decoding
 
 
-def decode_first_field(kind: Any, data: bytes) -> Any:
+def decode_first_protobuf_field(kind: Any, data: bytes) -> Any:
     """Decodes field 1 of a message as the type ``kind``. Raises ValueError."""
     return _decode_field(kind, [value for number, value in iter_fields(data) if number == 1])
 
@@ -154,7 +156,7 @@ def _decode_field(kind: Any, values: list[Value]) -> Any:
     if not values:
         return None
     return (
-        decode_first_field(int, _require_bytes(values[-1]))
+        decode_first_protobuf_field(int, _require_bytes(values[-1]))
         if arguments[0] is int
         else _decode_value(arguments[0], values[-1])
     )

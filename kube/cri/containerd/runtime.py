@@ -23,7 +23,11 @@ from kube.cri.containerd.fields import (
     StatusResponse,
     VersionResponse,
 )
-from kube.cri.containerd.messages import decode, decode_first_field, encode_fields
+from kube.cri.containerd.messages import (
+    decode,
+    decode_first_protobuf_field,
+    encode_positional_protobuf_message,
+)
 from kube.cri.interface import (
     NO_STATUS,
     ContainerConfig,
@@ -112,16 +116,19 @@ class CRIRuntime:
         if self._pod_cidr:
             if self._on_range is not None:
                 await self._on_range(tuple(self._pod_cidr.split(",")))
-            await self._call_cri_method("UpdateRuntimeConfig", encode_fields(encode_fields(self._pod_cidr)))
+            await self._call_cri_method(
+                "UpdateRuntimeConfig",
+                encode_positional_protobuf_message(encode_positional_protobuf_message(self._pod_cidr)),
+            )
             self._pod_cidr = ""
 
     async def status(self) -> str:
         try:
             await self._send_pod_cidr()  # the network is not ready without a pod CIDR
-            status = decode_first_field(bytes, await self._call_cri_method("Status"))
+            status = decode_first_protobuf_field(bytes, await self._call_cri_method("Status"))
         except CRICallError:
             return "container runtime is down"
-        for condition in decode_first_field(tuple[RuntimeCondition, ...], status):
+        for condition in decode_first_protobuf_field(tuple[RuntimeCondition, ...], status):
             if condition.type in _NOT_READY_MESSAGES and not condition.status:
                 return f"{_NOT_READY_MESSAGES[condition.type]}: {condition}"
         return ""
@@ -129,7 +136,7 @@ class CRIRuntime:
     # Sandboxes
 
     async def list_pod_sandboxes(self) -> Mapping[str, str]:
-        found: tuple[PodSandbox, ...] = decode_first_field(
+        found: tuple[PodSandbox, ...] = decode_first_protobuf_field(
             tuple[PodSandbox, ...], await self._call_cri_method("ListPodSandbox")
         )
         self.sandboxes = {each.uid: each.id for each in sorted(found, key=lambda each: each.created_at)}
@@ -143,7 +150,7 @@ class CRIRuntime:
         response = await self._call_cri_method(
             "RunPodSandbox", config, runtime_handler, seconds=2 * REQUEST_SECONDS
         )
-        sandbox_id: str = decode_first_field(str, response)
+        sandbox_id: str = decode_first_protobuf_field(str, response)
         self.sandboxes[config.uid] = sandbox_id
         return sandbox_id
 
@@ -163,17 +170,20 @@ class CRIRuntime:
             await self.list_pod_sandboxes()
         if pod_uid not in self.sandboxes:
             return NO_STATUS
-        sandbox_id, selected = self.sandboxes[pod_uid], encode_fields(None, None, None, {POD_UID: pod_uid})
+        sandbox_id, selected = (
+            self.sandboxes[pod_uid],
+            encode_positional_protobuf_message(None, None, None, {POD_UID: pod_uid}),
+        )
         sandbox, response = await asyncio.gather(
             self._call_cri_method("PodSandboxStatus", sandbox_id),
             self._call_cri_method("ListContainers", selected),
         )
-        listed: tuple[Container, ...] = decode_first_field(tuple[Container, ...], response)
+        listed: tuple[Container, ...] = decode_first_protobuf_field(tuple[Container, ...], response)
         self._sandbox_of.update(dict.fromkeys([each.id for each in listed], sandbox_id))
         statuses = await asyncio.gather(*[self._container_status(each.id) for each in listed])
         containers = [each for each in statuses if each is not None]
         containers.sort(key=lambda each: -each.created_at)
-        return PodStatus(decode_first_field(PodSandboxStatus, sandbox), tuple(containers))
+        return PodStatus(decode_first_protobuf_field(PodSandboxStatus, sandbox), tuple(containers))
 
     # Containers
 
@@ -184,7 +194,7 @@ class CRIRuntime:
         except NotFoundError:
             self._forget_container(container_id)
             return None
-        status: ContainerStatus = decode_first_field(ContainerStatus, response)
+        status: ContainerStatus = decode_first_protobuf_field(ContainerStatus, response)
         self.containers[container_id] = status
         return status
 
@@ -207,7 +217,7 @@ class CRIRuntime:
                 replace(config, labels=labels),
                 _with_pod_labels(sandbox_config),
             )
-        container_id: str = decode_first_field(str, response)
+        container_id: str = decode_first_protobuf_field(str, response)
         return container_id
 
     async def start_container(self, container_id: str) -> None:
@@ -252,7 +262,9 @@ class CRIRuntime:
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         response = await self._call_cri_method("ListPodSandboxStats")
-        found: tuple[PodSandboxStats, ...] = decode_first_field(tuple[PodSandboxStats, ...], response)
+        found: tuple[PodSandboxStats, ...] = decode_first_protobuf_field(
+            tuple[PodSandboxStats, ...], response
+        )
         return found
 
 

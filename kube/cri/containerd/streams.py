@@ -12,7 +12,7 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient
-from kube.cri.containerd.messages import decode_first_field
+from kube.cri.containerd.messages import decode_first_protobuf_field
 from kube.cri.containerd.runtime import CRIRuntime
 from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
 from kube.cri.log_file import ContainerLogFile
@@ -70,7 +70,9 @@ class CRIStreams:
         await self._run_exec_or_attach_stream(terminal, "Attach", container_id, stdin, tty, stdout, stderr)
 
     async def _run_exec_or_attach_stream(self, terminal: Terminal, method: str, *arguments: object) -> int:
-        url = decode_first_field(str, await self._client.call(f"RuntimeService/{method}", *arguments))
+        url = decode_first_protobuf_field(
+            str, await self._client.call(f"RuntimeService/{method}", *arguments)
+        )
         try:
             async with open_spdy_channels(url, REMOTE_COMMAND_PROTOCOL, dial=self.dial) as channels:
                 return await run_remote_command(channels, terminal)
@@ -97,7 +99,8 @@ class CRIStreams:
         ours, theirs = socket.socketpair()
         reader, writer = await asyncio.open_connection(sock=ours)
         self._tasks.start(
-            self._forward_port(decode_first_field(str, response), port, reader, theirs), name="port-forward"
+            self._forward_port(decode_first_protobuf_field(str, response), port, reader, theirs),
+            name="port-forward",
         )
         return reader, writer
 

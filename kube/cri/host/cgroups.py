@@ -6,7 +6,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from kube.cri.host.finding import HostFinding, UnsupportedHostError
+from kube.cri.host.finding import HostCheckResult, UnsupportedHostError
 
 ROOT: Final = Path("/sys/fs/cgroup")
 _REQUIRED_CONTROLLERS: Final = ("cpu", "memory")
@@ -42,22 +42,24 @@ def require_cgroup_controllers() -> None:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"
         if is_nested:
             remedy = "Delegate them to this container on its host (for rootless Docker: Delegate=yes in user@.service)"
-        raise UnsupportedHostError(HostFinding(f"{ROOT} lacks the controllers {', '.join(absent)}", remedy))
+        raise UnsupportedHostError(
+            HostCheckResult(f"{ROOT} lacks the controllers {', '.join(absent)}", remedy)
+        )
     if not all(os.access(folders[name], os.W_OK) for name in _REQUIRED_CONTROLLERS):
         remedy = (
             "Give this container or user namespace a cgroup of its own (docker run --privileged --cgroupns private),"
             " or run kube as an ordinary user, whose containers have no limits"
         )
-        raise UnsupportedHostError(HostFinding(f"root can't create cgroups in {ROOT}", remedy))
+        raise UnsupportedHostError(HostCheckResult(f"root can't create cgroups in {ROOT}", remedy))
     if is_nested and _read_cgroup_file_words("cgroup.procs"):
         text = "the cgroup of this container has processes, so the kernel allows no limits below it"
         raise UnsupportedHostError(
-            HostFinding(text, "Move them into a group of their own", _MOVE_PROCESSES_COMMAND)
+            HostCheckResult(text, "Move them into a group of their own", _MOVE_PROCESSES_COMMAND)
         )
 
 
 @contextmanager
-def restore_controllers_on_exit() -> Iterator[None]:
+def restore_cgroup_controllers_on_exit() -> Iterator[None]:
     """Restores the root cgroup's set of enabled v2 controllers when the block exits. This is needed because
     OCI runtimes enable all controllers.
     """

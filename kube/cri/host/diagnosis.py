@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Final
 
-from kube.cri.host.finding import HostFinding, UnsupportedHostError, with_sudo
+from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, with_sudo
 from kube.cri.host.user_namespace import diagnose_userns_error
 
 _SYS_ADMIN: Final = 1 << 21
@@ -17,37 +17,37 @@ def require_cap_sys_admin() -> None:
     status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     if not int(status["CapEff"], 16) & _SYS_ADMIN:
         remedy = "If this is a container, start it with --privileged"
-        raise UnsupportedHostError(HostFinding("root lacks the capability CAP_SYS_ADMIN", remedy))
+        raise UnsupportedHostError(HostCheckResult("root lacks the capability CAP_SYS_ADMIN", remedy))
 
 
-def diagnose_failure(message: str, folder: Path) -> HostFinding:
+def diagnose_failure(message: str, folder: Path) -> HostCheckResult:
     """Returns the likely cause of an error message. ``folder`` is the test container's directory."""
     of_overlay = check_overlay_support(folder) if "overlay" in message else None
     return (
         of_overlay
         or diagnose_userns_error(message)
-        or _diagnose_single_id_userns(message)
-        or HostFinding(message)
+        or _diagnose_root_only_user_namespace(message)
+        or HostCheckResult(message)
     )
 
 
-def check_overlay_support(folder: Path) -> HostFinding | None:
+def check_overlay_support(folder: Path) -> HostCheckResult | None:
     """Returns a finding if the directory's file system can't hold container layers, otherwise None."""
     kind = _get_file_system_type(folder)
     if not kind.startswith(_UNSUPPORTED_UPPERDIR_FS_TYPES):
         return None
     mount = f"{with_sudo(f'mkdir -p {_TMPFS_MOUNT_POINT}')} && {with_sudo(f'mount -t tmpfs kube {_TMPFS_MOUNT_POINT}')}"
-    return HostFinding(
+    return HostCheckResult(
         f"the layers of containers can't be kept in {folder}, whose file system is {kind}",
         "Put TMPDIR, KUBE_IMAGE_DIR and any --data-dir on a local disk or a volume, or in memory",
         f"{mount} && export TMPDIR={_TMPFS_MOUNT_POINT} KUBE_IMAGE_DIR={_TMPFS_MOUNT_POINT}/images",
     )
 
 
-def _diagnose_single_id_userns(message: str) -> HostFinding | None:
+def _diagnose_root_only_user_namespace(message: str) -> HostCheckResult | None:
     if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
         remedy = "Create the namespace with unshare --map-auto, or run kube outside of it"
-        return HostFinding(f"{message} (this user namespace has no other users than root)", remedy)
+        return HostCheckResult(f"{message} (this user namespace has no other users than root)", remedy)
     return None
 
 

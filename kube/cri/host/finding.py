@@ -8,7 +8,7 @@ from typing import NamedTuple
 from kube.cri.interface import RuntimeServiceError
 
 
-class HostFinding(NamedTuple):
+class HostCheckResult(NamedTuple):
     """The result of a host check. ``remedy`` describes the fix, without a final period, and ``command`` is a
     shell command that applies it. Both may be empty.
     """
@@ -23,7 +23,7 @@ class HostFinding(NamedTuple):
 
 
 class UnsupportedHostError(RuntimeServiceError):
-    def __init__(self, finding: HostFinding) -> None:
+    def __init__(self, finding: HostCheckResult) -> None:
         super().__init__(str(finding))
         self.finding = finding
 
@@ -37,6 +37,6 @@ def with_sudo(command: str) -> str:
     return command if is_root() else f"sudo {command}"
 
 
-def suggest_running_as_root(text: str, runtime: str = "oci") -> HostFinding:
+def suggest_running_as_root(text: str, runtime: str = "oci") -> HostCheckResult:
     command = f"sudo {shlex.quote(sys.executable)} -m kube up --runtime {runtime}"
-    return HostFinding(text, "Run kube as root, for example", command)
+    return HostCheckResult(text, "Run kube as root, for example", command)

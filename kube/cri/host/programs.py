@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Final
 
-from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, with_sudo
+from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, with_sudo
 
 OCI_RUNTIME_PROGRAMS: Final = "crun or runc"
 STATIC_BUSYBOX: Final = "a static busybox"
@@ -57,13 +57,13 @@ def require_host_executables(lacking: Sequence[str]) -> None:
         )
 
 
-def suggest_package_install(text: str, *programs: str) -> HostFinding:
+def suggest_package_install(text: str, *programs: str) -> HostCheckResult:
     for column, installer in enumerate(_INSTALLERS):
         if shutil.which(installer):
             packages = dict.fromkeys(
                 _PACKAGES[name][column] if name in _PACKAGES else name for name in programs
             )
-            return HostFinding(
+            return HostCheckResult(
                 text, "Install what is missing", with_sudo(f"{installer} install {' '.join(packages)}")
             )
-    return HostFinding(text, "Install what is missing")
+    return HostCheckResult(text, "Install what is missing")

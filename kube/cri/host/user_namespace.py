@@ -6,7 +6,7 @@ import getpass
 from pathlib import Path
 from typing import Final
 
-from kube.cri.host.finding import HostFinding, is_root, suggest_running_as_root
+from kube.cri.host.finding import HostCheckResult, is_root, suggest_running_as_root
 from kube.cri.host.programs import find_missing_programs, suggest_package_install
 
 UNSHARE_USER_OPTIONS: Final = ("--user", "--map-root-user", "--map-auto")
@@ -30,7 +30,7 @@ def in_user_namespace() -> bool:
     return Path("/proc/self/uid_map").read_bytes().split() != [b"0", b"0", b"4294967295"]
 
 
-def diagnose_userns_error(message: str) -> HostFinding | None:
+def diagnose_userns_error(message: str) -> HostCheckResult | None:
     """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
     None if the namespace is not the cause.
     """
@@ -47,7 +47,7 @@ def diagnose_userns_error(message: str) -> HostFinding | None:
         if _read_file_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
             text = f"{message} ({name} is {forbidding}, which denies user namespaces to ordinary users)"
             remedy = "Run kube as root, or allow them for all programs until the next boot"
-            return HostFinding(text, remedy, f"sudo sysctl {name}={allowing}")
+            return HostCheckResult(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
     return _check_subordinate_ids() or suggest_running_as_root(
@@ -55,7 +55,7 @@ def diagnose_userns_error(message: str) -> HostFinding | None:
     )
 
 
-def _check_subordinate_ids() -> HostFinding | None:
+def _check_subordinate_ids() -> HostCheckResult | None:
     """Returns a finding if the user has no subordinate IDs, otherwise None."""
     try:
         user = getpass.getuser()
@@ -69,7 +69,7 @@ def _check_subordinate_ids() -> HostFinding | None:
     ends = [int(row[1]) + int(row[2]) for table in tables for row in table if (row[1] + row[2]).isdecimal()]
     first = max((_FIRST_SUBORDINATE_ID, *ends))
     ids = f"{first}-{first + _SUBORDINATE_ID_COUNT - 1}"
-    return HostFinding(
+    return HostCheckResult(
         "you have no range of IDs for the users of containers in /etc/subuid and /etc/subgid",
         "Add one",
         f"sudo usermod --add-subuids {ids} --add-subgids {ids} {user}",

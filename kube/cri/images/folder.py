@@ -119,7 +119,7 @@ class ImageDirectory:
     def list_layers_in_use(self) -> frozenset[tuple[str, ...]]:
         """Returns the layers of every image that a container uses, on any node that shares this directory."""
         return frozenset(
-            self._read_layer_hold_files(
+            self._read_pinned_layer_lists(
                 path for path in (self.root / "holds").glob("*") if path.name[0] != "."
             )
         )
@@ -142,7 +142,7 @@ class ImageDirectory:
     def has_layer(self, layer: str) -> bool:
         return self.layer_path(layer).is_dir()
 
-    def has_implicit_dirs(self, layer: str) -> bool:
+    def layer_omits_parent_dir_entries(self, layer: str) -> bool:
         """Returns whether the layer's tar archive omitted the entry for some file's parent directory."""
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
@@ -167,11 +167,11 @@ class ImageDirectory:
         finally:
             lock.close()
 
-    def find_abandoned_workspaces(self) -> list[Path]:
+    def find_abandoned_work_directories(self) -> list[Path]:
         """Returns the work directories of processes that have exited. The caller must delete them."""
         found = []
         with self._lock_directory():
-            for path in self._list_workspaces():
+            for path in self._list_work_directories():
                 with suppress(BlockingIOError, FileNotFoundError):
                     _lock_file(path / "lock").close()
                     found.append(path)
@@ -211,7 +211,7 @@ class ImageDirectory:
         needed = {layer for record in records for layer in record.layers}
         needed = needed.union(
             *self.list_layers_in_use(),
-            *self._read_layer_hold_files(path / "layers.json" for path in self._list_workspaces()),
+            *self._read_pinned_layer_lists(path / "layers.json" for path in self._list_work_directories()),
         )
         found = []
         for path in (self.root / "layers").glob("*"):
@@ -220,13 +220,13 @@ class ImageDirectory:
                 path.rename(found[-1] / path.name)
         return found
 
-    def _read_layer_hold_files(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
+    def _read_pinned_layer_lists(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
         for path in paths:
             # A power failure may have truncated the file.
             with suppress(FileNotFoundError, msgspec.DecodeError):
                 yield msgspec.json.decode(path.read_bytes(), type=tuple[str, ...])
 
-    def _list_workspaces(self) -> list[Path]:
+    def _list_work_directories(self) -> list[Path]:
         return sorted((self.root / "work").glob("*"))
 
     @contextmanager

@@ -69,12 +69,12 @@ class ImageRoot(msgspec.Struct, frozen=True):
     """``REPOSITORY@DIGEST`` with the manifest digest, or the image ID if the image did not come from a registry."""
 
 
-class RootFileSystems(Protocol):
+class ImageRootfsProvider(Protocol):
     """The image store interface for runtimes that mount root file systems themselves."""
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         """Returns an image's root file system. If ``holder`` (usually a container ID) is given, the layers
-        stay on disk until ``release_rootfs_for_holder(holder)`` is called. This is true even if the image is
+        stay on disk until ``release_container_rootfs(holder)`` is called. This is true even if the image is
         removed or the process exits.
 
         A container's additional images use the holders ``ID/1``, ``ID/2`` and so on. Releasing ``ID`` also
@@ -83,7 +83,7 @@ class RootFileSystems(Protocol):
         Raises NotFoundError if the node lacks the image.
         """
 
-    async def release_rootfs_for_holder(self, holder: str) -> None:
+    async def release_container_rootfs(self, holder: str) -> None:
         """Allows the layers held by ``holder`` to be removed. Does nothing for an unknown or already released
         holder.
         """

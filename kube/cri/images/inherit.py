@@ -56,7 +56,7 @@ class UnpackedImageLayer:
         )
 
 
-def get_actual_and_correct_attrs(
+def get_actual_and_expected_dir_attrs(
     layers: list[UnpackedImageLayer], path: str
 ) -> tuple[Attributes, Attributes] | None:
     """Returns the attributes that overlayfs shows for a directory, and the attributes that it should have.
@@ -79,7 +79,7 @@ def fix_directory_attributes(target: str, layers: list[UnpackedImageLayer]) -> i
     """Creates the corrected directories in ``target`` and returns their count."""
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
-        pair = get_actual_and_correct_attrs(layers, path)
+        pair = get_actual_and_expected_dir_attrs(layers, path)
         if pair is not None and pair[0] != pair[1]:
             number += 1
             parts = path.split("/")
@@ -89,7 +89,7 @@ def fix_directory_attributes(target: str, layers: list[UnpackedImageLayer]) -> i
 
 
 def _create_directory(target: str, layers: list[UnpackedImageLayer], path: str) -> None:
-    pair = get_actual_and_correct_attrs(layers, path)
+    pair = get_actual_and_expected_dir_attrs(layers, path)
     if pair is None or os.path.lexists(target + path):
         return
     mode, user, group, extended = pair[1]

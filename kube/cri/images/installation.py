@@ -86,7 +86,7 @@ class ImageInstaller:
         contents = self._contents
         layers = tuple(map(layer_name_from_diff_id, contents.configuration.diff_ids))
         top = f"top-{layer_name_from_diff_id(contents.id)}"
-        await delete_directories(await asyncio.to_thread(self._folder.find_abandoned_workspaces))
+        await delete_directories(await asyncio.to_thread(self._folder.find_abandoned_work_directories))
         async with enter_context_in_thread(
             self._folder.open_temp_work_directory((*layers, top))
         ) as workspace:
@@ -98,7 +98,7 @@ class ImageInstaller:
                     ]
                     for task in tasks:
                         await task
-                if await self._ensure_attribute_fix_layer(layers, workspace / top):
+                if await self._add_layer_fixing_dir_permissions(layers, workspace / top):
                     layers = (*layers, top)
                 record = ImageRecord(
                     contents.id, contents.configuration.config, layers, contents.size, tags, digests
@@ -107,13 +107,13 @@ class ImageInstaller:
             finally:
                 await delete_directories([workspace])
 
-    async def _ensure_attribute_fix_layer(self, layers: tuple[str, ...], top: Path) -> bool:
+    async def _add_layer_fixing_dir_permissions(self, layers: tuple[str, ...], top: Path) -> bool:
         """Adds a top layer if needed, to restore the owners and modes of directories that lack a tar entry
         (see inherit.py). Returns whether the image has such a layer.
         """
         if self._folder.has_layer(top.name):
             return True
-        if not any(map(self._folder.has_implicit_dirs, layers[1:])):
+        if not any(map(self._folder.layer_omits_parent_dir_entries, layers[1:])):
             return False
         found = [self._folder.layer_path(layer).parent for layer in reversed(layers)]
         if not await build_directory_attribute_layer(found, top):

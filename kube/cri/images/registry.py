@@ -45,26 +45,28 @@ class Repository:
 
     async def resolve(self, reference: str) -> Descriptor:
         """Resolves a tag or digest to the descriptor of a manifest or index."""
-        return await self._try_endpoints(partial(self._resolve_manifest_descriptor, reference))
+        return await self._try_mirrors_then_registry(partial(self._resolve_manifest_descriptor, reference))
 
     async def fetch_manifest(self, descriptor: Descriptor) -> bytes:
         """Returns the content of a manifest or index."""
-        return await self._try_endpoints(partial(self._fetch_verified, "manifests", descriptor))
+        return await self._try_mirrors_then_registry(partial(self._fetch_verified, "manifests", descriptor))
 
     async def fetch_small_blob(self, descriptor: Descriptor) -> bytes:
         """Returns the content of a small blob."""
-        return await self._try_endpoints(partial(self._fetch_verified, "blobs", descriptor))
+        return await self._try_mirrors_then_registry(partial(self._fetch_verified, "blobs", descriptor))
 
     @asynccontextmanager
     async def stream_blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
         """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection breaks."""
-        async with await self._try_endpoints(
+        async with await self._try_mirrors_then_registry(
             partial(self._request_content, "blobs", descriptor, offset=offset)
         ) as response:
             # A server may ignore the range, and then it sends everything.
             yield _iter_chunks_from_offset(response, 0 if response.status == 206 else offset)
 
-    async def _try_endpoints(self, ask: Callable[[RegistryRepositoryEndpoint], Awaitable[T]]) -> T:
+    async def _try_mirrors_then_registry(
+        self, ask: Callable[[RegistryRepositoryEndpoint], Awaitable[T]]
+    ) -> T:
         """Tries each mirror and then the registry, and returns the first success. If all fail, raises the
         registry's error with the mirrors' errors appended.
         """

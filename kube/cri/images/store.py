@@ -38,7 +38,7 @@ from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
 
 class ImageStore:
-    """Implements ImageService and RootFileSystems. Several processes may share the directory."""
+    """Implements ImageService and ImageRootfsProvider. Several processes may share the directory."""
 
     def __init__(
         self, folder: Path, registries: RegistrySettings | None = None, clock: Clock | None = None
@@ -66,7 +66,7 @@ class ImageStore:
     async def remove_image(self, spec: ImageSpec) -> None:
         record = self.find(spec.image)
         if record is not None:
-            with _as_runtime_service_error(f'failed to remove image "{spec.image}"'):
+            with _convert_errors_to_cri_errors(f'failed to remove image "{spec.image}"'):
                 await delete_directories(await asyncio.to_thread(self._folder.remove, record.id))
 
     async def image_fs_info(self) -> ImageFsInfo:
@@ -77,7 +77,7 @@ class ImageStore:
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         record = self.find(image_id)
         if record is not None and holder:
-            with _as_runtime_service_error(f'failed to hold image "{image_id}"'):
+            with _convert_errors_to_cri_errors(f'failed to hold image "{image_id}"'):
                 record = await asyncio.to_thread(self._folder.pin_image_layers, record.id, holder)
         if record is None:
             raise NotFoundError(f'image "{image_id}": not found')
@@ -90,8 +90,8 @@ class ImageStore:
             digest=(*record.repo_digests, record.id)[0],
         )
 
-    async def release_rootfs_for_holder(self, holder: str) -> None:
-        with _as_runtime_service_error(f'failed to release the image of "{holder}"'):
+    async def release_container_rootfs(self, holder: str) -> None:
+        with _convert_errors_to_cri_errors(f'failed to release the image of "{holder}"'):
             await delete_directories(await asyncio.to_thread(self._folder.release_layers, holder))
 
     def find(self, name: str) -> ImageRecord | None:
@@ -110,7 +110,7 @@ class ImageStore:
         return found[0] if len(found) == 1 else None
 
     def _load_records(self) -> dict[str, ImageRecord]:
-        with _as_runtime_service_error("failed to read the list of images"):
+        with _convert_errors_to_cri_errors("failed to read the list of images"):
             return self._folder.load_records()
 
     async def pull(
@@ -123,7 +123,7 @@ class ImageStore:
         if parsed is None:
             raise RuntimeServiceError(f'failed to parse image reference "{name}": invalid reference format')
         full = _full_reference(parsed)
-        with _as_runtime_service_error(f'failed to pull and unpack image "{full}"'):
+        with _convert_errors_to_cri_errors(f'failed to pull and unpack image "{full}"'):
             async with open_repository(parsed.repository, self._registries, self._clock, auth) as repository:
                 try:
                     top = await repository.resolve(parsed.digest or parsed.tag)
@@ -173,7 +173,7 @@ class ImageStore:
         If the archive is passed as an open file, it must be seekable. ``name`` is allowed only if the archive
         has exactly one image. Raises RuntimeServiceError.
         """
-        with _as_runtime_service_error(
+        with _convert_errors_to_cri_errors(
             f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"
         ):
             async with enter_context_in_thread(open_archive(path)) as archive:
@@ -205,7 +205,7 @@ class ImageStore:
 
 
 @contextmanager
-def _as_runtime_service_error(what: str) -> Iterator[None]:
+def _convert_errors_to_cri_errors(what: str) -> Iterator[None]:
     """Converts image and disk errors to RuntimeServiceError, prefixed with ``what``."""
     try:
         yield

@@ -65,7 +65,7 @@ class VethLink(msgspec.Struct, frozen=True):
 LIST_VETH_LINKS_COMMAND: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
-def parse_link_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
+def parse_interface_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
     """Parses the output of the ``LIST_VETH_LINKS_COMMAND`` command. Returns a map from each interface name to the words of its
     alias, oldest interface first.
     """

@@ -69,7 +69,7 @@ def _iter_update_commands(table: str, old: Table, new: Table) -> Iterator[str]:
         if before is not None:
             kept = EMPTY_MAP if after is None else after.elements
             gone = [each for each, value in before.elements.items() if kept.get(each) != value]
-            yield from _element_commands("delete", table, key, gone)
+            yield from _iter_nft_set_element_commands("delete", table, key, gone)
     for key, (had, has) in changed_chains.items():
         if had is not None:
             yield f"flush chain {table} {key}"
@@ -83,7 +83,7 @@ def _iter_update_commands(table: str, old: Table, new: Table) -> Iterator[str]:
                 for each, value in after.elements.items()
                 if known.get(each) != value
             ]
-            yield from _element_commands("add", table, key, added)
+            yield from _iter_nft_set_element_commands("add", table, key, added)
     yield from (f"delete chain {table} {key}" for key, (_, has) in changed_chains.items() if has is None)
     for key, (before, after) in changed_sets.items():
         if before is not None and after is None:
@@ -104,6 +104,6 @@ def _set_or_map_keyword(named: NftablesSet) -> str:
     return "map" if ":" in named.type else "set"
 
 
-def _element_commands(verb: str, table: str, key: str, elements: list[str]) -> Iterator[str]:
+def _iter_nft_set_element_commands(verb: str, table: str, key: str, elements: list[str]) -> Iterator[str]:
     if elements:
         yield f"{verb} element {table} {key} {{ {', '.join(elements)} }}"

@@ -18,7 +18,7 @@ from typing import Final
 
 from kube.base.logging import get_logger
 from kube.cri.address_pool import RESERVED
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network import links, outbound, outbound_packets
 from kube.cri.network.outbound_packets import OutboundPacketRelay
 from kube.cri.relay import TCPProxy
@@ -65,7 +65,7 @@ class NodeNetwork:
         self._outbound = TCPProxy("outbound", outbound.dial_original_destination)
 
     async def start(self) -> None:
-        """Sets up the router. Raises MachineError if this host does not support it."""
+        """Sets up the router. Raises NodeCommandError if this host does not support it."""
         await self.router.start()
         commands = [f"ip addr replace {address} dev lo" for address in self.addresses]
         commands += [
@@ -88,7 +88,7 @@ class NodeNetwork:
             await self._outbound.start_accepting(listening)
         try:
             await self.router.run("nft", "-f", "-", stdin=outbound.TCP_REDIRECT_RULES.encode())
-        except MachineError as error:
+        except NodeCommandError as error:
             _LOG.warning("pods can't reach addresses outside of the cluster", error=str(error))
 
     async def close(self) -> None:
@@ -109,7 +109,7 @@ class NodeNetwork:
         cluster may run in separate processes. Raises RuntimeServiceError.
         """
         self._nodes = [*[each for each in self._nodes if each.is_running], machine]
-        with suppress(MachineError):
+        with suppress(NodeCommandError):
             (link,) = json.loads(await machine.run("ip", "-json", "addr", "show", "eth0"))
             return tuple(each["local"] for each in link["addr_info"] if each["scope"] == "global")
         await machine.run("sh", "-e", stdin=links.ENABLE_ROUTING_SCRIPT.encode())
@@ -142,7 +142,7 @@ class NodeNetwork:
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
         """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
-        address or no local node is running. Raises OSError or MachineError.
+        address or no local node is running. Raises OSError or NodeCommandError.
 
         The socket is opened in a local node's network namespace. The router namespace would not work: it has
         the same IP in every process, so replies would go to the wrong process.
@@ -163,7 +163,7 @@ class NodeNetwork:
         return made
 
     async def route_pod_cidrs(self, pod_cidrs: Iterable[str], node_ips: Sequence[str]) -> None:
-        """Routes a node's pod CIDRs to that node. Raises MachineError."""
+        """Routes a node's pod CIDRs to that node. Raises NodeCommandError."""
         interfaces = await self._get_interfaces_by_ip()
         gateways = {ipaddress.ip_address(ip).version: ip for ip in node_ips}
         commands = []
@@ -191,7 +191,7 @@ class NodeNetwork:
 
     async def _get_interfaces_by_ip(self) -> dict[str, str]:
         """Returns a map from node IP to the router's interface for it, oldest first."""
-        aliases = links.parse_link_aliases(await self.router.run(*links.LIST_VETH_LINKS_COMMAND))
+        aliases = links.parse_interface_aliases(await self.router.run(*links.LIST_VETH_LINKS_COMMAND))
         return {ip: name for name, ips in aliases.items() for ip in ips}
 
     async def _allocate_node_ips(self, number: int) -> tuple[str, ...]:

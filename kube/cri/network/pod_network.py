@@ -9,7 +9,7 @@ from typing import Final
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import PortMapping, RuntimeServiceError
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network import bandwidth, host_ports, links, nftables
 
 _VETH_NAME_PREFIX: Final = "veth"
@@ -148,7 +148,7 @@ class PodNetwork:
         """Deletes the given interfaces and namespaces, ignoring those that don't exist."""
         commands = [f"link del {name}" for name in interfaces] + [f"netns del {name}" for name in namespaces]
         if commands:
-            with suppress(MachineError):
+            with suppress(NodeCommandError):
                 await self._machine.run("ip", "-force", "-batch", "-", stdin="\n".join(commands).encode())
 
     async def _ensure_initialized(self) -> None:
@@ -162,7 +162,7 @@ class PodNetwork:
                 await self._on_range(self._cidrs)
             found = await self._machine.run("sh", "-e", stdin=_INIT_AND_LIST_SCRIPT.encode())
             listing, namespaces, ports = found.split(_SEPARATOR.encode())
-            aliases = links.parse_link_aliases(listing)
+            aliases = links.parse_interface_aliases(listing)
             pods = {name: alias for name, alias in aliases.items() if name.startswith(_VETH_NAME_PREFIX)}
             self._pods = {alias[0]: tuple(alias[1:]) for alias in pods.values() if alias}
             for number, pool in enumerate(self._pools):

@@ -23,7 +23,7 @@ from kube.cri.network.policy_rules import (
     NetworkPolicyPodInfo,
     compile_network_policy,
     ip_family,
-    to_policy_pod,
+    to_network_policy_pod_info,
 )
 
 Key = tuple[str, str]
@@ -80,7 +80,7 @@ class NetworkPolicyTableBuilder:
             return  # stale update: a newer pod with this name has a sandbox
         if pod.spec.node_name == self._node:
             self._local[key] = uid, ips
-        self._upsert_or_remove_pod(key, to_policy_pod(pod, ips))
+        self._upsert_or_remove_pod(key, to_network_policy_pod_info(pod, ips))
 
     def set_sandbox_ips(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Registers a local pod and the IPs of its new sandbox. This is called before the IPs appear in the

@@ -39,7 +39,7 @@ class NetworkPolicyPodInfo(msgspec.Struct, frozen=True):
     ports: tuple[tuple[str, str, int], ...]
 
 
-def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPolicyPodInfo | None:
+def to_network_policy_pod_info(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPolicyPodInfo | None:
     """Extracts the fields that policies depend on. ``ips``, if given, overrides the IPs in the pod's status.
 
     Returns None if no policy applies because the pod has terminated, has no IP yet, or uses the host network.

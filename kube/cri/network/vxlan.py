@@ -16,7 +16,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
 from kube.base.child_process import communicate_or_kill
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network.links import unreachable_route_command
 
 PORT: Final = 8472
@@ -93,15 +93,17 @@ class VxlanTunnels:
         self._routes: Mapping[str, TunnelEndpoint] = {}
 
     async def set_routes(self, routes: Mapping[str, TunnelEndpoint]) -> None:
-        """Replaces all routes to other hosts with ``routes``. Raises MachineError, after which the next call
+        """Replaces all routes to other hosts with ``routes``. Raises NodeCommandError, after which the next call
         sets all routes again.
         """
         old, self._routes = self._routes, {}
         if not routes and not old:
             return
-        await self._ensure_interface(next(iter(routes.values()), self.own))
+        await self._ensure_vxlan_interface(next(iter(routes.values()), self.own))
         hosts, gone = set(routes.values()), set(old.values()) - set(routes.values())
-        await self._run_batch("bridge", (f"fdb replace {_format_bridge_fdb_entry(host)}" for host in hosts))
+        await self._run_network_commands_in_batch(
+            "bridge", (f"fdb replace {_format_bridge_fdb_entry(host)}" for host in hosts)
+        )
         changes = [
             f"neigh replace {host.gateway} lladdr {host.mac_address} nud permanent dev {DEVICE}"
             for host in hosts
@@ -111,17 +113,21 @@ class VxlanTunnels:
             for cidr, host in routes.items()
         ]
         changes += map(unreachable_route_command, routes)  # used once a tunnel route is deleted
-        await self._run_batch("ip", changes)
-        with suppress(MachineError):  # some entries may already be deleted
-            await self._run_batch(
+        await self._run_network_commands_in_batch("ip", changes)
+        with suppress(NodeCommandError):  # some entries may already be deleted
+            await self._run_network_commands_in_batch(
                 "ip", (f"route del {cidr} dev {DEVICE}" for cidr in old.keys() - routes.keys())
             )
-            await self._run_batch("ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone))
-            await self._run_batch("bridge", (f"fdb del {_format_bridge_fdb_entry(host)}" for host in gone))
+            await self._run_network_commands_in_batch(
+                "ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone)
+            )
+            await self._run_network_commands_in_batch(
+                "bridge", (f"fdb del {_format_bridge_fdb_entry(host)}" for host in gone)
+            )
         self._routes = routes
 
-    async def _ensure_interface(self, other: TunnelEndpoint) -> None:
-        with suppress(MachineError):
+    async def _ensure_vxlan_interface(self, other: TunnelEndpoint) -> None:
+        with suppress(NodeCommandError):
             await self._router.run("ip", "link", "show", "vxlan")
             return
         own, mtu = self.own, _get_tunnel_mtu(other.ip)
@@ -130,11 +136,11 @@ class VxlanTunnels:
             f"type vxlan id {own.number} local {own.ip} dstport {PORT} nolearning"
         )
         await _run_command_on_host(*command.split())
-        await self._run_batch(
+        await self._run_network_commands_in_batch(
             "ip", (_BRIDGE_SETUP_COMMANDS.format(device=DEVICE, hardware=own.mac_address, mtu=mtu),)
         )
 
-    async def _run_batch(self, program: str, commands: Iterable[str]) -> None:
+    async def _run_network_commands_in_batch(self, program: str, commands: Iterable[str]) -> None:
         if lines := "\n".join(commands):
             await self._router.run(program, "-force", "-batch", "-", stdin=lines.encode())
 
@@ -155,8 +161,8 @@ def _get_tunnel_mtu(ip: str) -> int:
 
 
 async def _run_command_on_host(*command: str) -> None:
-    """Runs a command on the host. On failure, raises MachineError with the last line of stderr."""
+    """Runs a command on the host. On failure, raises NodeCommandError with the last line of stderr."""
     process = await asyncio.create_subprocess_exec(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
     _, errors = await communicate_or_kill(process)
     if process.returncode:
-        raise MachineError(errors.decode(errors="replace").strip().rpartition("\n")[2])
+        raise NodeCommandError(errors.decode(errors="replace").strip().rpartition("\n")[2])

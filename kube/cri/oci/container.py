@@ -72,7 +72,7 @@ class Container:
 
     def _on_conmon_exit(self) -> None:
         if not self.try_load_exit_code():
-            self._tasks.start(self._handle_lost_conmon(), name=f"end {self.id}")
+            self._tasks.start(self._kill_container_after_conmon_died(), name=f"end {self.id}")
         elif self._shares_pid_namespace:
             # In a shared PID namespace, the container's other processes outlive its main process, so kill
             # them.
@@ -89,7 +89,7 @@ class Container:
         self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", at=at)
         return True
 
-    async def _handle_lost_conmon(self) -> None:
+    async def _kill_container_after_conmon_died(self) -> None:
         """Kills a container whose conmon process has died. Without conmon, its log and exit code would be
         lost. containerd does the same when a shim dies.
         """

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.cri.images.image_root import RootFileSystems
+from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -22,7 +22,7 @@ from kube.cri.interface import (
     SandboxState,
 )
 from kube.cri.linux import LinuxContainerResources
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import host_images, records, specifications
 from kube.cri.oci.bundle import BundleWriter
 from kube.cri.oci.conmon import reopen_log
@@ -58,7 +58,7 @@ class ContainerManager:
         self,
         machine: NodeLinuxNamespaces,
         engines: Mapping[str, OciRuntimeCli],
-        images: RootFileSystems,
+        images: ImageRootfsProvider,
         *,
         shared: SandboxManager,
         sandboxes: Mapping[str, SandboxRecord],
@@ -120,7 +120,7 @@ class ContainerManager:
         """Releases the image of every container, and drops the containers from memory. The containers and
         their directories must already be deleted.
         """
-        await asyncio.gather(*map(self._images.release_rootfs_for_holder, self._containers))
+        await asyncio.gather(*map(self._images.release_container_rootfs, self._containers))
         self._containers.clear()
 
     def get_container(self, container_id: str) -> Container:
@@ -197,12 +197,12 @@ class ContainerManager:
     async def _roll_back_creation(self, container_id: str, engine: OciRuntimeCli) -> None:
         try:
             await self._delete_container(container_id, engine)
-        except MachineError as error:
+        except NodeCommandError as error:
             _LOG.warning("a container that was not created could not be removed", error=str(error))
 
     async def _delete_container(self, container_id: str, engine: OciRuntimeCli) -> None:
         await engine.remove(container_id)
-        await self._images.release_rootfs_for_holder(container_id)
+        await self._images.release_container_rootfs(container_id)
 
     async def start_container(self, container_id: str) -> None:
         container = self.get_container(container_id)

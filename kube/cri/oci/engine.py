@@ -12,7 +12,7 @@ from typing import Any, Final
 from kube.base.child_process import Process
 from kube.base.processes import kill_group
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import specifications
 from kube.cri.oci.conmon import SEARCH, Conmon, last_output_line
 
@@ -66,7 +66,7 @@ class OciRuntimeCli:
         """Sends a signal to the container's init process, or to all of its processes. Does nothing if the
         container has exited.
         """
-        with suppress(MachineError):
+        with suppress(NodeCommandError):
             await self.run("kill", *(["--all"] if everything else []), container_id, name)
 
     async def remove(self, container_id: str) -> None:
@@ -143,7 +143,7 @@ class OciRuntimeCli:
 
     async def _kill_process_from_pid_file(self, folder: Path) -> None:
         if number := _read_if_exists(folder / "pid").decode():
-            with suppress(MachineError):
+            with suppress(NodeCommandError):
                 await self._machine.run("kill", "-KILL", number)
 
 

@@ -22,7 +22,9 @@ async def exec_sync(
     async def collect_output(running: Process) -> None:
         assert running.stdout is not None
         assert running.stderr is not None
-        await asyncio.gather(_read_limited(running.stdout, output), _read_limited(running.stderr, errors))
+        await asyncio.gather(
+            _read_output_up_to_limit(running.stdout, output), _read_output_up_to_limit(running.stderr, errors)
+        )
 
     try:
         async with asyncio.timeout(seconds or None):
@@ -34,6 +36,6 @@ async def exec_sync(
     return ExecSyncResponse(bytes(output), bytes(errors), code)
 
 
-async def _read_limited(stream: asyncio.StreamReader, into: bytearray) -> None:
+async def _read_output_up_to_limit(stream: asyncio.StreamReader, into: bytearray) -> None:
     while data := await stream.read(_CHUNK_SIZE):
         into += data[: _MAX_OUTPUT - len(into)]

@@ -8,7 +8,7 @@ _DEVICELESS_FILESYSTEM_TYPES: Final = frozenset({"9p", "nfs", "nfs4", "virtiofs"
 _SYSTEM_DIRECTORIES: Final = ("/boot", "/dev", "/etc", "/proc", "/run", "/snap", "/sys")
 
 
-def find_data_mount_points(mountinfo: str) -> tuple[str, ...]:
+def find_disk_mount_points(mountinfo: str) -> tuple[str, ...]:
     """Returns the top-level mount points of local and network disks, such as ``/home``. ``mountinfo`` is the
     content of ``/proc/self/mountinfo``.
     """

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from kube.cri.host_image_rules import HostImageRule, find_host_image
-from kube.cri.images.image_root import ImageConfig, ImageRoot, RootFileSystems
+from kube.cri.images.image_root import ImageConfig, ImageRoot, ImageRootfsProvider
 from kube.cri.interface import (
     AuthConfig,
     ContainerConfig,
@@ -20,7 +20,7 @@ from kube.cri.interface import (
 )
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import host_root
-from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.rootfs import HOST, overlay_options_suffix
 from kube.cri.stats import ImageFsInfo
 
@@ -38,7 +38,7 @@ INHERITED_ENV_VARS: Final = (
 """The only environment variables that containers inherit from this process. Other variables may hold credentials."""
 
 
-class MountableImageService(ImageService, RootFileSystems, Protocol):
+class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
     """An image service that also provides root file systems for the runtime to mount."""
 
 
@@ -91,8 +91,8 @@ class HostImageService:
         config = ImageConfig(entrypoint=rule.entrypoint, env=self._environment, working_dir=self._working_dir)
         return ImageRoot(config, (HOST,))
 
-    async def release_rootfs_for_holder(self, holder: str) -> None:
-        await self._others.release_rootfs_for_holder(holder)
+    async def release_container_rootfs(self, holder: str) -> None:
+        await self._others.release_container_rootfs(holder)
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
@@ -130,7 +130,7 @@ async def mount_host_rootfs(
     mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block
     plan: host_root.MountPlan = {
         "mountinfo": mountinfo,
-        "disks": list(find_data_mount_points(mountinfo)),
+        "disks": list(find_disk_mount_points(mountinfo)),
         "code": [*code, image.working_dir],
         "targets": {
             config.working_dir or image.working_dir: "/",

@@ -46,7 +46,7 @@ def read_text(root: Path, path: str) -> str:
         return file.read(_MAX_FILE_BYTES)
 
 
-def populate_volume(root: Path, path: str, target: Path) -> None:
+def copy_image_dir_into_volume(root: Path, path: str, target: Path) -> None:
     """Copies a directory from the image into a volume, preserving owners and modes. If the image has no such
     directory, the volume is empty and has the same owner as the image's root directory.
     """
@@ -66,7 +66,7 @@ def main() -> None:
     root, *pairs = sys.argv[1:]
     for path, target in zip(pairs[::2], pairs[1::2], strict=True):
         try:
-            populate_volume(Path(root), path, Path(target))
+            copy_image_dir_into_volume(Path(root), path, Path(target))
         except subprocess.CalledProcessError as error:
             sys.exit(f"failed to copy the image's VOLUME {path}: {' '.join(error.stderr.splitlines()[:1])}")
         except OSError as error:

@@ -21,7 +21,7 @@ _NEEDS_ESCAPING_PATTERN: Final = re.compile("[\udc80-\udcff%\\\\]")
 _SHELL_ASSIGNMENT_PATTERN: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
-def wrap_in_byte_decoding_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
+def wrap_in_shell_for_non_utf8_bytes(process: Mapping[str, Any]) -> Mapping[str, Any]:
     """Wraps a process spec in a shell command that decodes its non-UTF-8 bytes. Returns the spec unchanged if
     an environment variable has a name that a shell might drop, such as ``a.b``.
     """

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.cri.host.user_namespace import in_user_namespace
-from kube.cri.images.image_root import RootFileSystems
+from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
@@ -128,7 +128,7 @@ def _to_absolute_path(path: str) -> str:
 
 
 async def mount_image_volumes(
-    machine: NodeLinuxNamespaces, images: RootFileSystems, bundle: Path, config: ContainerConfig
+    machine: NodeLinuxNamespaces, images: ImageRootfsProvider, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
     """Mounts the container's image volumes and returns the config with their host paths filled in. Raises
     RuntimeServiceError.

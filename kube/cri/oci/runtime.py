@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.images.image_root import RootFileSystems
+from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     NO_STATUS,
     ContainerEvent,
@@ -55,7 +55,7 @@ class OciRuntime:
     def __init__(
         self,
         machine: NodeLinuxNamespaces,
-        images: RootFileSystems,
+        images: ImageRootfsProvider,
         network: PodNetwork,
         clock: Clock,
         rng: SeededRandom,

@@ -16,7 +16,7 @@ from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.interface import DNSConfig, Mount, PodSandboxConfig
 from kube.cri.linux import NamespaceMode, UserNamespace
 from kube.cri.local_sockets import open_reply_pipe
-from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import pause, user_namespace
 from kube.cri.oci.user_namespace import PodUserNamespace
 
@@ -122,7 +122,7 @@ class SandboxManager:
                 os.close(writing)
             await process.wait()
             if (line := await answer.readline()) != pause.READY:
-                raise MachineError(
+                raise NodeCommandError(
                     f"failed to create the pod's shared PID namespace: {line.decode().strip()}"
                 )
 

@@ -86,7 +86,7 @@ def build_runtime_spec(
         },
         "maskedPaths": [] if context.privileged else list(context.masked_paths),
         "readonlyPaths": [] if context.privileged else list(context.readonly_paths),
-        "rootfsPropagation": _root_propagation(config.mounts),
+        "rootfsPropagation": _get_rootfs_propagation_mode(config.mounts),
     }
     if place.is_unified:
         # Like the kubelet, have the OOM killer kill all of the container's processes instead of just one.
@@ -236,7 +236,7 @@ def _build_oci_mounts(config: ContainerConfig, place: OciSpecNodeInputs) -> Iter
         }
 
 
-def _root_propagation(mounts: Collection[Mount]) -> str:
+def _get_rootfs_propagation_mode(mounts: Collection[Mount]) -> str:
     """Returns the mount propagation mode of the root file system. It must be at least as permissive as the
     mode of any of the container's mounts.
     """

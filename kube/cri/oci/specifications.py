@@ -39,17 +39,17 @@ def write_oci_spec(
         if name == CONFIG:
             file.with_name(_ORIGINAL_SPEC_FILE).write_text(json.dumps(content["process"]), "ascii")
         bundle = next(each for each in link.resolve().parents if each.name == container_id)
-        file.write_bytes(_encode_with_raw_bytes(content, machine.to_host_path(bundle / "rootfs")))
+        file.write_bytes(_encode_spec_with_non_utf8_bytes(content, machine.to_host_path(bundle / "rootfs")))
     link.symlink_to(inside)
     return file
 
 
-def _encode_with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
+def _encode_spec_with_non_utf8_bytes(content: Mapping[str, Any], root: Path) -> bytes:
     """Encodes a spec that contains non-UTF-8 bytes. If the image has no shell to decode them, they become
     U+FFFD, as in containerd.
     """
     if image_files.resolve_in_root(root, raw_bytes.SHELL).is_file():
-        process = raw_bytes.wrap_in_byte_decoding_shell(content.get("process", content))
+        process = raw_bytes.wrap_in_shell_for_non_utf8_bytes(content.get("process", content))
         content = {**content, "process": process} if "process" in content else process
     text = json.dumps(content, ensure_ascii=False)
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace").encode()

@@ -65,7 +65,7 @@ class StatsReader:
         )
         if containers and not sandbox.config.host_network:
             path = self._machine.root / "proc" / str(containers[0].pid) / "net/dev"
-            stats = replace(stats, network=network_usage(path, now))
+            stats = replace(stats, network=read_network_usage(path, now))
         if not group:
             return stats
         return replace(
@@ -92,7 +92,7 @@ class StatsReader:
         return replace(stats, writable_layer=usage)
 
 
-def network_usage(path: Path, now: float) -> NetworkUsage | None:
+def read_network_usage(path: Path, now: float) -> NetworkUsage | None:
     """Parses a network namespace's ``net/dev`` file. Returns None if the process has just exited."""
     try:
         lines = [line.partition(":") for line in path.read_text().splitlines() if ":" in line]

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images
 from kube.cri.oci.containers import ContainerManager
-from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
-from kube.cri.programs.file_names import mount_changes_file_name
+from kube.cri.programs.file_names import is_renamed_file_mount
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
@@ -53,7 +53,7 @@ class HostProgramContainerManager(ContainerManager):
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
-        files = [mount for mount in config.mounts if mount_changes_file_name(mount)]
+        files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
         possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
         possible = replace(possible, mounts=(*_host_disk_mounts(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
@@ -111,7 +111,7 @@ class HostProgramContainerManager(ContainerManager):
 
 def _host_disk_mounts() -> Iterator[Mount]:
     """Yields read-only mounts for the host's non-root file systems."""
-    for path in find_data_mount_points(Path("/proc/self/mountinfo").read_text()):
+    for path in find_disk_mount_points(Path("/proc/self/mountinfo").read_text()):
         yield Mount(path, path, readonly=True, recursive_read_only=True)
 
 

@@ -11,7 +11,7 @@ from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
 
 class HostProgramImageService:
-    """Implements ImageService and RootFileSystems."""
+    """Implements ImageService and ImageRootfsProvider."""
 
     def __init__(self, programs: HostProgramRunner, clock: Clock) -> None:
         self._programs = programs
@@ -47,5 +47,5 @@ class HostProgramImageService:
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
         return ImageRoot(ImageConfig(), (Path("/"),))
 
-    async def release_rootfs_for_holder(self, holder: str) -> None:
+    async def release_container_rootfs(self, holder: str) -> None:
         """Does nothing, because there are no layers to release."""

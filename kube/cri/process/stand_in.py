@@ -20,7 +20,7 @@ from kube.cri.oci.records import SandboxRecord
 from kube.cri.oci.sandbox import network_namespace
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.runner import ContainerProgramRun, HostProgramRunner
+from kube.cri.programs.runner import ContainerProcessOrTask, HostProgramRunner
 from kube.cri.relay import Streams, TCPProxy
 
 SCRIPT: Final = (
@@ -53,7 +53,7 @@ class ExternalProgramBridge:
         self._machine = machine
         self._programs = programs
         self._container = container
-        self._program: ContainerProgramRun | None = None
+        self._program: ContainerProcessOrTask | None = None
         self._passages: list[TCPProxy] = []
         # Ignore task errors, which are expected when the container exits.
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
@@ -96,7 +96,7 @@ class ExternalProgramBridge:
         self._passages.append(passage)
         await passage.start_accepting(opened)
 
-    async def _stream_log_and_exit_code(self, client: socket.socket, program: ContainerProgramRun) -> None:
+    async def _stream_log_and_exit_code(self, client: socket.socket, program: ContainerProcessOrTask) -> None:
         loop, log, number = asyncio.get_running_loop(), program.log, 0
         while await log.wait_for_line(number):
             number = max(number, log.available_line_range().start)
@@ -106,7 +106,7 @@ class ExternalProgramBridge:
             number += 1
         await loop.sock_sendall(client, f"x{program.exit_code}\n".encode())
 
-    async def _kill_on_container_exit(self, client: socket.socket, program: ContainerProgramRun) -> None:
+    async def _kill_on_container_exit(self, client: socket.socket, program: ContainerProcessOrTask) -> None:
         """Waits for the container to exit, and then kills the program. Any output that conmon sends meanwhile
         is discarded.
         """

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig, Mount
 
 
-def mount_changes_file_name(mount: Mount) -> bool:
+def is_renamed_file_mount(mount: Mount) -> bool:
     """Returns whether a mount is a file whose name on the host differs from its name in the container."""
     return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # os.path.isfile never raises
 
@@ -21,7 +21,7 @@ def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) ->
     """
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):
-        if mount_changes_file_name(mount):
+        if is_renamed_file_mount(mount):
             link = pod_folder / f"{container.name}.files" / str(number) / Path(mount.container_path).name
             link.parent.mkdir(parents=True, exist_ok=True)
             link.unlink(missing_ok=True)

@@ -39,7 +39,7 @@ Access = Callable[[], tuple[str, bytes] | None]
 """Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""
 
 
-class ContainerProgramRun:
+class ContainerProcessOrTask:
     """The process or coroutine that runs for one container. ``exit_code`` is None while it runs."""
 
     def __init__(self, log: HostProgramContainerLog) -> None:
@@ -100,7 +100,7 @@ class HostProgramRunner:
         self._clock = clock
         self._access = access
         self._tasks = TaskOwner("programs")
-        self._programs: dict[ContainerProgramRun, None] = {}
+        self._programs: dict[ContainerProcessOrTask, None] = {}
         self._ports: dict[str, dict[int, int]] = {}
         self._root: Path | None = None
         self._memory: Path | None = None
@@ -134,7 +134,7 @@ class HostProgramRunner:
             shutil.rmtree(root / pod_uid, ignore_errors=True)
 
     async def resolve_port(
-        self, image: str, pod_uid: str, port: int, program: ContainerProgramRun | None
+        self, image: str, pod_uid: str, port: int, program: ContainerProcessOrTask | None
     ) -> tuple[str, int] | None:
         """Returns the host address for a pod's port, or None if ``program`` is not listening there."""
         rule = self.find_image_rule(image)
@@ -151,14 +151,14 @@ class HostProgramRunner:
         pod: PodSandboxConfig,
         container: ContainerConfig,
         exited: Callable[[int], None],
-    ) -> ContainerProgramRun:
+    ) -> ContainerProcessOrTask:
         """Starts a container's program. ``exited`` is later called with the shell-style exit code. Raises
         RuntimeServiceError.
         """
         self.ensure_pod_dir(pod.uid)
         if self._guard is None:
             await self._start_watchdog()
-        program = ContainerProgramRun(HostProgramContainerLog(self._clock.now))
+        program = ContainerProcessOrTask(HostProgramContainerLog(self._clock.now))
         ports = [number for _, number in container.ports]
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
         host_port = partial(self._allocate_host_port, pod.uid)
@@ -189,7 +189,7 @@ class HostProgramRunner:
                 lambda port: self.resolve_port(container.image, pod.uid, port, program),
             )
             answered = PodProgram(pod, container, variables, host_port, program.log, launch=launch)
-            work = _run_coroutine_program(rule.run, answered, program)
+            work = _run_coroutine_as_container(rule.run, answered, program)
         else:
             process = await self._spawn(build_command(rule.argv), environment)
             program.pid = process.pid
@@ -277,7 +277,7 @@ class HostProgramRunner:
                 await self._guard.stdin.drain()
 
     async def _monitor_process(
-        self, process: asyncio.subprocess.Process, program: ContainerProgramRun
+        self, process: asyncio.subprocess.Process, program: ContainerProcessOrTask
     ) -> None:
         """Copies a process's output to its log until it exits, then records the exit code."""
         assert process.stdout is not None
@@ -297,7 +297,7 @@ class HostProgramRunner:
         program.exit_code = code if code >= 0 else 128 - code
         await self._notify_watchdog(f"-{process.pid}")
 
-    def _on_program_exit(self, program: ContainerProgramRun, exited: Callable[[int], None]) -> None:
+    def _on_program_exit(self, program: ContainerProcessOrTask, exited: Callable[[int], None]) -> None:
         if program.exit_code is None:  # the task that ran the program was cancelled
             program.exit_code = 128 + signal.SIGTERM
         program.log.mark_complete()
@@ -318,8 +318,8 @@ class HostProgramRunner:
             await self._guard.wait()
 
 
-async def _run_coroutine_program(
-    answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: ContainerProgramRun
+async def _run_coroutine_as_container(
+    answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: ContainerProcessOrTask
 ) -> None:
     try:
         result = await answer(pod)

@@ -69,7 +69,7 @@ def parse_count(text: str) -> float:
     return int(text)
 
 
-def parse_nano_quantity(text: str) -> int:
+def parse_quantity_in_nanounits(text: str) -> int:
     """Parses a non-negative quantity in billionths, so ``250m`` is 250000000."""
     amount = parse_quantity(Quantity(text.strip()))
     if amount < 0:
@@ -77,8 +77,8 @@ def parse_nano_quantity(text: str) -> int:
     return amount
 
 
-def parse_whole_quantity(text: str) -> int:
-    return parse_nano_quantity(text) // 10**9
+def parse_quantity_as_integer(text: str) -> int:
+    return parse_quantity_in_nanounits(text) // 10**9
 
 
 def parse_bool(text: str) -> bool:

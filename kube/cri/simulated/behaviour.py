@@ -23,7 +23,7 @@ from kube.cri.simulated.script_values import (
     PROBE_OUTCOME,
     TEXT,
     TRANSCRIPT,
-    ScriptValueType,
+    AnnotationValueType,
 )
 from kube.cri.simulated.timelines import NumericTimeline, constant_timeline
 from kube.cri.simulated.transcript import ScriptedCommand
@@ -41,7 +41,7 @@ STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
 
-KEYS: Final[Mapping[str, tuple[str, ScriptValueType]]] = {
+KEYS: Final[Mapping[str, tuple[str, AnnotationValueType]]] = {
     "start-delay": ("start_delay", DURATION),
     "run-time": ("run_time", DURATION),
     "exit-code": ("exit_code", EXIT_CODE),
@@ -128,11 +128,11 @@ def has_simulation_annotations(annotations: Mapping[str, str]) -> bool:
     return any(key.startswith((PREFIX, KWOK_USAGE_PREFIX)) for key in annotations)
 
 
-def container_has_script(annotations: Mapping[str, str], container: str) -> bool:
+def has_container_sim_annotations(annotations: Mapping[str, str], container: str) -> bool:
     return any(_find_annotation(annotations, key, container) is not None for key in KEYS)
 
 
-def failing_behaviour_for_strict_mode(image: str) -> ContainerRunBehaviour:
+def build_strict_mode_failure(image: str) -> ContainerRunBehaviour:
     """Returns a behaviour that makes a container fail with an explanatory message. A ``strict`` simulation
     uses it for containers whose behaviour is not defined.
     """
@@ -288,7 +288,7 @@ def validate_annotation_value(key: str, text: str) -> None:
     (KEYS[key][1] if key in KEYS else POD_LEVEL_KEYS[key]).parse(text)
 
 
-def _parse_annotation(annotation: str, text: str, kind: ScriptValueType) -> Any:
+def _parse_annotation(annotation: str, text: str, kind: AnnotationValueType) -> Any:
     try:
         return kind.parse(text)
     except ValueError as error:

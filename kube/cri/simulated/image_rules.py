@@ -45,14 +45,14 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
             raise FieldError("pull-time", str(error)) from None
 
 
-def find_image_script(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
+def find_image_pull_rule(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
     names = image_name_variants(image)
     return next((rule for rule in rules if any(matches_wildcard(rule.image, name) for name in names)), None)
 
 
 def find_pull_behaviour(rules: Sequence[ImageScript], image: str, rng: random.Random) -> PullBehaviour | None:
     """Returns the pull behaviour from the first rule that matches the image, or None if no rule matches."""
-    rule = find_image_script(rules, image)
+    rule = find_image_pull_rule(rules, image)
     if rule is None:
         return None
     delay, failures = draw_if_distribution(rule.pull_time, rng), 0.0 if rule.exists else inf

@@ -18,7 +18,7 @@ from kube.cri.simulated.behaviour import (
     has_pull_annotations,
     resolve_pull_behaviour,
 )
-from kube.cri.simulated.image_rules import ImageScript, find_image_script, find_pull_behaviour
+from kube.cri.simulated.image_rules import ImageScript, find_image_pull_rule, find_pull_behaviour
 from kube.cri.stats import ImageFsInfo
 
 _PULL_ALWAYS_FAILS: Final = PullBehaviour(failures=inf, absent=True)
@@ -61,7 +61,7 @@ class SimulatedImages:
         """Returns True if no annotation or rule can make the pull slow or fail."""
         if is_nonexistent_image(spec.image) or has_pull_annotations(spec.annotations):
             return False
-        return not self._rules or find_image_script(self._rules, spec.image) is None
+        return not self._rules or find_image_pull_rule(self._rules, spec.image) is None
 
     def _get_pull_behaviour(self, spec: ImageSpec) -> PullBehaviour:
         """Returns the pull behaviour. Pod annotations take precedence over rules. Raises RuntimeServiceError."""

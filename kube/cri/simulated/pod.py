@@ -10,7 +10,7 @@ from kube.cri.interface import ContainerConfig, ContainerStatus, PodSandboxConfi
 from kube.cri.simulated.behaviour import ALWAYS, ContainerRunBehaviour
 
 if TYPE_CHECKING:
-    from kube.cri.programs.runner import ContainerProgramRun
+    from kube.cri.programs.runner import ContainerProcessOrTask
 
 
 class Timer(Protocol):
@@ -32,7 +32,7 @@ class SimulatedContainer(Struct, eq=False):
     timer: Timer | None = None
     config: ContainerConfig | None = None
     """The container's config, which is stored only if a host program runs for the container."""
-    program: "ContainerProgramRun | None" = None
+    program: "ContainerProcessOrTask | None" = None
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""
 

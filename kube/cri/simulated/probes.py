@@ -18,7 +18,7 @@ class SimulatedProbes:
         self._runtime = runtime
         self._clock = clock
 
-    def has_scripted_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
+    def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
         return has_readiness_annotation(annotations, container)
 
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:

@@ -38,8 +38,8 @@ from kube.cri.simulated.behaviour import (
     UNSCRIPTED,
     BehaviourError,
     ContainerRunBehaviour,
+    build_strict_mode_failure,
     default_behaviour,
-    failing_behaviour_for_strict_mode,
     has_simulation_annotations,
     resolve_behaviour,
     update_behaviour_from_annotations,
@@ -273,7 +273,7 @@ class SimulatedRuntime:
             raise RuntimeServiceError(behaviour.create_error)
         is_refused = UNSCRIPTED in pod.annotations and config.name in pod.annotations[UNSCRIPTED].split(",")
         if is_refused and (self._programs is None or self._programs.find_image_rule(config.image) is None):
-            return failing_behaviour_for_strict_mode(config.image)
+            return build_strict_mode_failure(config.image)
         return behaviour
 
     def apply_simulation_annotations(

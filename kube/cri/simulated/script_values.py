@@ -15,7 +15,7 @@ _MAX_QUOTED_LENGTH: Final = 100
 """The maximum number of characters of a value to quote in an error message."""
 
 
-class ScriptValueType(Struct, frozen=True):
+class AnnotationValueType(Struct, frozen=True):
     """The value type of a simulation annotation. ``read`` parses the annotation, ``pick`` selects the value
     for one container start, and ``allowed`` describes the valid values in error messages.
     """
@@ -62,38 +62,38 @@ def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], Nume
 
 
 _TIMELINE_SYNTAX_HELP: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
-DURATION: Final = ScriptValueType(
+DURATION: Final = AnnotationValueType(
     _parse_durations,
     _pick_value_for_attempt,
     "a duration (500ms, 1m30s, 5 for seconds, forever), a range (1s..5s), a distribution (exponential(30s)) or a list of "
     "these, one for each start",
 )
-EXIT_CODE: Final = ScriptValueType(
+EXIT_CODE: Final = AnnotationValueType(
     _parse_exit_codes,
     _pick_value_for_attempt,
     "a number from 0 to 255, a signal such as SIGKILL, weighted(0: 9, 1: 1) or a list of these, one for each start",
 )
-COUNT: Final = ScriptValueType(
+COUNT: Final = AnnotationValueType(
     annotation_values.parse_count, _return_value_unchanged, "a number of times or forever"
 )
-PROBE_OUTCOME: Final = ScriptValueType(
+PROBE_OUTCOME: Final = AnnotationValueType(
     _make_timeline_parser(annotation_values.parse_bool),
     _return_value_unchanged,
     f"true or false, {_TIMELINE_SYNTAX_HELP.format('true', 'false')}",
 )
-TEXT: Final = ScriptValueType(str, _return_value_unchanged, "a text")
-CPU_USAGE: Final = ScriptValueType(
-    _make_timeline_parser(annotation_values.parse_nano_quantity),
+TEXT: Final = AnnotationValueType(str, _return_value_unchanged, "a text")
+CPU_USAGE: Final = AnnotationValueType(
+    _make_timeline_parser(annotation_values.parse_quantity_in_nanounits),
     _return_value_unchanged,
     f"a CPU quantity such as 250m or 1.5, {_TIMELINE_SYNTAX_HELP.format('100m', '100m..2')}",
 )
-BYTES: Final = ScriptValueType(
-    _make_timeline_parser(annotation_values.parse_whole_quantity),
+BYTES: Final = AnnotationValueType(
+    _make_timeline_parser(annotation_values.parse_quantity_as_integer),
     _return_value_unchanged,
     f"an amount of memory such as 64Mi, {_TIMELINE_SYNTAX_HELP.format('64Mi', '64Mi..1Gi')}",
 )
 
-TRANSCRIPT: Final = ScriptValueType(
+TRANSCRIPT: Final = AnnotationValueType(
     transcript.parse_transcript,
     _return_value_unchanged,
     "a transcript: lines with a $ and a command, each followed by the command's output and, where needed, "

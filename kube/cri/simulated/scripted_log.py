@@ -15,7 +15,7 @@ MAX_LINES: Final = 10_000
 """Only this many recent lines are readable, to mimic the kubelet's log rotation."""
 
 
-class LogScript(NamedTuple):
+class SimulatedLogSchedule(NamedTuple):
     """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. The lines
     are written once per ``period``, and ``times`` is the number of periods.
     """
@@ -25,13 +25,13 @@ class LogScript(NamedTuple):
     times: float = 1
 
 
-def build_periodic_log_script(text: str, interval: float, times: float) -> LogScript:
+def build_periodic_log_schedule(text: str, interval: float, times: float) -> SimulatedLogSchedule:
     """Returns a script that writes one line of ``text`` every ``interval`` seconds."""
     texts = text.splitlines()
     if times == inf:
         interval = interval or 1.0
     lines = [(number * interval, line) for number, line in enumerate(texts)]
-    return LogScript(tuple(lines), len(lines) * interval, times)
+    return SimulatedLogSchedule(tuple(lines), len(lines) * interval, times)
 
 
 class ScriptedLog:
@@ -41,7 +41,7 @@ class ScriptedLog:
 
     def __init__(
         self,
-        script: LogScript,
+        script: SimulatedLogSchedule,
         *,
         status: Callable[[], ContainerStatus],
         now: Callable[[], float],

@@ -103,10 +103,10 @@ class Script(
     @property
     def annotations(self) -> Mapping[str, str]:
         """The script as pod annotations."""
-        return {f"{PREFIX}{key}": text for key, text in self.set_values_as_strings.items()}
+        return {f"{PREFIX}{key}": text for key, text in self.specified_fields_as_strings.items()}
 
     @property
-    def set_values_as_strings(self) -> Mapping[str, str]:
+    def specified_fields_as_strings(self) -> Mapping[str, str]:
         """Maps each key that is set to its value as a string."""
         return {name.replace("_", "-"): text for name, text in asdict(self).items() if text is not None}
 

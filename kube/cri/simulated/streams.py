@@ -31,9 +31,9 @@ class SimulatedStreams:
         if container.program is not None:
             return container.program.log
         behaviour = container.behaviour
-        script = scripted_log.LogScript(behaviour.output)
+        script = scripted_log.SimulatedLogSchedule(behaviour.output)
         if behaviour.logs:
-            script = scripted_log.build_periodic_log_script(
+            script = scripted_log.build_periodic_log_schedule(
                 behaviour.logs, behaviour.log_interval, behaviour.log_repeat
             )
         return scripted_log.ScriptedLog(

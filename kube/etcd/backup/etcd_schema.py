@@ -27,8 +27,8 @@ from kube.etcd.backup.bolt.reader import BoltDatabase, Bucket
 from kube.etcd.backup.bolt.writer import ELEMENTS_PER_YIELD
 from kube.etcd.backup.bolt.writer import Bucket as BucketToWrite
 from kube.etcd.backup.key_values import (
-    decode_fields,
     decode_key_value,
+    decode_protobuf_fields,
     encode_int_field,
     encode_key_value,
     encoded_key_value_size,
@@ -221,7 +221,7 @@ def _encode_member(member: MemberInfo) -> bytes:
 # ---- Decoding etcd's buckets
 
 
-def read_state(database: BoltDatabase) -> EtcdState:
+def read_etcd_state(database: BoltDatabase) -> EtcdState:
     """Reads the store's state from an etcd database. Raises CorruptFileError or SchemaError."""
     buckets = dict(database.buckets())
     for needed in (KEY, _META):
@@ -230,7 +230,7 @@ def read_state(database: BoltDatabase) -> EtcdState:
     leases = tuple(map(_parse_lease, _iter_bucket_entries(buckets, b"lease")))
     kv = _read_key_space(buckets[KEY], _read_compact_revision(buckets[_META]))
     state = StateSnapshot(
-        _detach_missing_leases(kv, {lease.id: None for lease in leases}),
+        _detach_keys_from_missing_leases(kv, {lease.id: None for lease in leases}),
         leases,
         tuple(sorted(map(_parse_alarm, _iter_bucket_entries(buckets, b"alarm")))),
     )
@@ -293,7 +293,7 @@ def _read_key_space(bucket: Bucket, floor: int) -> KVSnapshot:
     return KVSnapshot(max(revision, floor), floor, floor, tuple(bases.values()), tuple(changes))
 
 
-def _detach_missing_leases(kv: KVSnapshot, leases: Mapping[int, None]) -> KVSnapshot:
+def _detach_keys_from_missing_leases(kv: KVSnapshot, leases: Mapping[int, None]) -> KVSnapshot:
     """Detaches keys from leases that do not exist, as etcd does at startup ("failed to attach a lease")."""
     last = {each.key: each for each in chain(kv.bases, kv.changes)}
     lost = {each: None for each in last.values() if each.lease and each.lease not in leases}
@@ -326,7 +326,7 @@ def _parse_key_value(place: bytes, value: bytes, revision: int, *, deleted: bool
 def _parse_lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
     key, value = entry
     try:
-        fields = decode_fields(value)
+        fields = decode_protobuf_fields(value)
         found = LeaseSnapshot(to_signed(get_int_field(fields, 1)), to_signed(get_int_field(fields, 2)))
     except WireError as error:
         raise SchemaError(f"the lease {key.hex()} can't be read: {error}") from None
@@ -338,7 +338,7 @@ def _parse_lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
 def _parse_alarm(entry: tuple[bytes, bytes]) -> Alarm:
     key, _ = entry
     try:
-        fields = decode_fields(key)
+        fields = decode_protobuf_fields(key)
         return Alarm(get_int_field(fields, 1), AlarmType(get_int_field(fields, 2)))
     except ValueError as error:
         raise SchemaError(f"the alarm {key.hex()} can't be read: {error}") from None

@@ -21,7 +21,7 @@ from kube.etcd.backup.etcd_schema import (
     SchemaError,
     build_buckets,
     parse_revision_key,
-    read_state,
+    read_etcd_state,
 )
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.raft.messages import ConfChange, Snapshot
@@ -145,7 +145,7 @@ def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
     if not skip_hash_check:
         _check_digest(path, size, digest, given)
     try:
-        return Backup(read_state(_open_database(path, size)), digest)
+        return Backup(read_etcd_state(_open_database(path, size)), digest)
     except CorruptFileError as error:
         raise _to_backup_error(path, error) from None
     except SchemaError as error:

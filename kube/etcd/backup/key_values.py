@@ -22,7 +22,7 @@ def encode_int_field(field: int, number: int) -> bytes:
     return varint(field << 3) + varint(number) if number else b""
 
 
-def decode_fields(data: bytes) -> Fields:
+def decode_protobuf_fields(data: bytes) -> Fields:
     """Raises WireError if the data is malformed."""
     return dict(protowire.iter_fields(data))
 
@@ -72,7 +72,7 @@ def encoded_key_value_size(kv: KeyValue) -> int:
 
 def decode_key_value(data: bytes) -> KeyValue:
     """Raises WireError if the data is malformed."""
-    fields = decode_fields(data)
+    fields = decode_protobuf_fields(data)
     return KeyValue(
         get_bytes_field(fields, 1),
         get_bytes_field(fields, 5),

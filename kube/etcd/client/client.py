@@ -108,7 +108,7 @@ class EtcdClient:
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))
                 if not self.is_retryable(error, is_write=is_write) or clock.monotonic() + pause >= deadline:
-                    raise self.error_after_last_retry(error) from None
+                    raise self.build_retries_exhausted_error(error) from None
             else:
                 self._mark_reachable()
                 return response
@@ -191,7 +191,7 @@ class EtcdClient:
             self._login.invalidate(token)
         return failure
 
-    def reset_login(self) -> bool:
+    def discard_auth_token(self) -> bool:
         """Discards the auth token. Returns whether the client has credentials to log in again."""
         self._login.invalidate()
         return bool(self.config.user)
@@ -207,7 +207,7 @@ class EtcdClient:
             return False
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED_ERRORS, TooManyRequestsError))
 
-    def error_after_last_retry(self, error: StoreError) -> StoreError:
+    def build_retries_exhausted_error(self, error: StoreError) -> StoreError:
         """Returns the error to raise after the last retry. An UnreachableError is replaced by one whose
         message lists all endpoints.
         """
@@ -236,16 +236,16 @@ class EtcdClient:
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header
         if self.cluster_id and header.cluster_id != self.cluster_id:
-            self._raise_store_replaced(
+            self._raise_store_replaced_error(
                 endpoint, f"its cluster id is {header.cluster_id:x}, it was {self.cluster_id:x}"
             )
         if header.revision < floor:
-            self._raise_store_replaced(endpoint, f"its revision is {header.revision}, it was {floor}")
+            self._raise_store_replaced_error(endpoint, f"its revision is {header.revision}, it was {floor}")
         self.cluster_id, self.member_id = header.cluster_id, header.member_id
         self.raft_term = header.raft_term
         self.record_revision(header.revision)
 
-    def _raise_store_replaced(self, endpoint: Endpoint, detail: str) -> NoReturn:
+    def _raise_store_replaced_error(self, endpoint: Endpoint, detail: str) -> NoReturn:
         error = StoreReplacedError(endpoint.address, detail)
         if self.replaced is None:
             self.replaced = error

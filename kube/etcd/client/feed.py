@@ -61,11 +61,11 @@ class SharedFeedWatch(Subscription):
         first, unwanted = self.next_revision, self.unwanted
         new = tuple(each for each in events if each.kv.mod_revision >= first and each.type not in unwanted)
         if new:
-            self.deliver_or_end_watch(WatchBatch(new, revision))
+            self.deliver_batch_or_end_on_error(WatchBatch(new, revision))
         elif revision >= first:
             self.next_revision = revision + 1
 
-    def deliver_or_end_watch(self, batch: WatchBatch) -> None:
+    def deliver_batch_or_end_on_error(self, batch: WatchBatch) -> None:
         try:
             self.deliver(batch)
         except Exception:
@@ -126,7 +126,7 @@ class WatchEventFeed:
             # Answer the watch's pending progress request if the watch has now reached the required revision.
             if 0 < subscription.wanted <= revision:
                 self._clear_progress_request(subscription)
-                subscription.deliver_or_end_watch(WatchBatch((), revision))
+                subscription.deliver_batch_or_end_on_error(WatchBatch((), revision))
             self._mark_caught_up(subscription)
         return subscription.joined or subscription.over
 
@@ -181,7 +181,7 @@ class WatchEventFeed:
             self._clear_progress_request(subscription)
             # As in etcd, a watch that starts at a future revision gets no progress notification.
             if subscription.next_revision <= self.position + 1:
-                subscription.deliver_or_end_watch(WatchBatch((), self.position))
+                subscription.deliver_batch_or_end_on_error(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None

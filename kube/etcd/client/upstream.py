@@ -78,7 +78,7 @@ async def watch_with_reconnect(
             if isinstance(error, AccessDeniedError):
                 # Log in again once before giving up. Some etcd versions report an expired token as
                 # "permission denied" (etcd issue 12385).
-                if denied or not client.reset_login():
+                if denied or not client.discard_auth_token():
                     raise
                 denied = True
             following.error = error

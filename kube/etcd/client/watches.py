@@ -39,7 +39,7 @@ event for every etcd revision, so it rarely needs to write a dummy key and can w
 log = get_logger(__name__)
 
 
-def _watch_and_feed_revisions(subscription: SharedFeedWatch) -> tuple[int, int]:
+def _get_watch_and_feed_revisions(subscription: SharedFeedWatch) -> tuple[int, int]:
     return subscription.next_revision, 0 if subscription.feed is None else subscription.feed.position
 
 
@@ -113,7 +113,7 @@ class WatchManager:
                 raise self._client.replaced
             if not self._sweeping:
                 self._sweeping = True
-                self._tasks.start(self._run_sweep_loop(), name="sweep")
+                self._tasks.start(self._run_bookmark_and_cleanup_loop(), name="sweep")
             if (opening := self._opening.get(prev_kv)) is None:
                 opening = self._opening[prev_kv] = asyncio.get_running_loop().create_future()
                 self._readers[prev_kv] = self._tasks.start(
@@ -122,7 +122,7 @@ class WatchManager:
             if (error := await asyncio.shield(opening)) is not None:
                 raise error
 
-    def _notify_feed_waiters(self, error: StoreError | None, *, prev_kv: bool) -> None:
+    def _wake_callers_awaiting_feed_open(self, error: StoreError | None, *, prev_kv: bool) -> None:
         """Wakes the callers that are waiting for the feed to open, passing them ``error`` if it failed."""
         if error is not None:
             self._readers.pop(prev_kv, None)
@@ -150,14 +150,14 @@ class WatchManager:
                 async with asyncio.timeout(self._client.config.request_timeout):
                     await anext(batches)
             except TimeoutError:
-                error = self._client.error_after_last_retry(following.error or RequestTimeoutError())
-                self._notify_feed_waiters(error, prev_kv=prev_kv)
+                error = self._client.build_retries_exhausted_error(following.error or RequestTimeoutError())
+                self._wake_callers_awaiting_feed_open(error, prev_kv=prev_kv)
                 return
             except StoreError as error:
-                self._notify_feed_waiters(error, prev_kv=prev_kv)
+                self._wake_callers_awaiting_feed_open(error, prev_kv=prev_kv)
                 return
             feed = self._feeds[prev_kv] = WatchEventFeed(following.next_revision - 1)
-            self._notify_feed_waiters(None, prev_kv=prev_kv)
+            self._wake_callers_awaiting_feed_open(None, prev_kv=prev_kv)
             try:
                 async for batch in batches:
                     feed.receive(self._convert_events(batch), batch[-1].kv.mod_revision)
@@ -199,7 +199,7 @@ class WatchManager:
         for feed in tuple(self._feeds.values()):
             self._close_feed(feed, error)
         for prev_kv in tuple(self._opening):
-            self._notify_feed_waiters(error, prev_kv=prev_kv)
+            self._wake_callers_awaiting_feed_open(error, prev_kv=prev_kv)
 
     def on_store_replaced(self, error: StoreError) -> None:
         """Ends all watches because etcd was replaced, so the revisions that they wait for will never arrive."""
@@ -239,18 +239,18 @@ class WatchManager:
             while waiting := [
                 sub for feed in self._feeds.values() for sub in feed.watches_awaiting_progress()
             ]:
-                before = [(sub, _watch_and_feed_revisions(sub)) for sub in waiting]
+                before = [(sub, _get_watch_and_feed_revisions(sub)) for sub in waiting]
                 await self._clock.sleep(UNPREFIXED_PROGRESS_DELAY if everywhere else FORCE_PROGRESS_DELAY)
                 if any(
-                    sub.wanted and at == _watch_and_feed_revisions(sub)
+                    sub.wanted and at == _get_watch_and_feed_revisions(sub)
                     for sub, at in before
                     if not (everywhere and sub.joined)
                 ):
-                    await self._write_progress_key()
+                    await self._write_key_to_advance_revision()
         finally:
             self._nudging = False
 
-    async def _write_progress_key(self) -> None:
+    async def _write_key_to_advance_revision(self) -> None:
         try:
             put = messages.PutRequest(key=self._convert.pulse)
             await self._client.call(KV + "Put", put, is_write=True)
@@ -260,7 +260,7 @@ class WatchManager:
         except StoreError as error:
             log.info("the progress of quiet watches could not be updated", error=str(error))
 
-    async def _run_sweep_loop(self) -> None:
+    async def _run_bookmark_and_cleanup_loop(self) -> None:
         """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no watches."""
         while True:
             await self._clock.sleep(SWEEP_INTERVAL)

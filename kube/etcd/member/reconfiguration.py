@@ -8,12 +8,12 @@ import random
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.etcd.member.standalone import CHANGE_BYTES, StandaloneFrontend
+from kube.etcd.member.standalone import CHANGE_BYTES, MemberClientRequestHandler
 from kube.etcd.peer.network import PeerNetwork
 from kube.etcd.urls import validate_member_urls
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
-from kube.store.errors import NotEnoughStartedError, UnhealthyClusterError
+from kube.store.errors import NotEnoughStartedMembersError, UnhealthyClusterError
 from kube.store.local import LocalStore
 from kube.store.membership import MemberTable, compute_member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
@@ -27,14 +27,14 @@ HEALTH_INTERVAL = 5.0
 class StandaloneStore(LocalStore):
     """A ``LocalStore`` for one member of a multi-process store."""
 
-    front: StandaloneFrontend
+    front: MemberClientRequestHandler
 
     def __init__(
         self,
         config: StoreConfig,
         clock: Clock,
         rng: random.Random,
-        front: StandaloneFrontend,
+        front: MemberClientRequestHandler,
         network: PeerNetwork,
         *,
         strict: bool = True,
@@ -51,7 +51,7 @@ class StandaloneStore(LocalStore):
     # ---- membership changes
 
     async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:
-        """Raises BadMemberURLsError, MemberExistsError, PeerURLExistsError, NotEnoughStartedError,
+        """Raises BadMemberURLsError, MemberExistsError, PeerURLExistsError, NotEnoughStartedMembersError,
         UnhealthyClusterError, TooManyLearnersError.
         """
         urls = validate_member_urls(peer_urls)
@@ -63,19 +63,19 @@ class StandaloneStore(LocalStore):
         table = await self._validate_change(change)
         if self._strict:
             if not learner and not table.can_add_voter():
-                raise NotEnoughStartedError
+                raise NotEnoughStartedMembersError
             if self._count_healthy_voters() < len(table.voters):
                 raise UnhealthyClusterError
         await self._propose_change(change)
         return info
 
     async def remove_member(self, member: int) -> None:
-        """Raises MemberNotFoundError, NotEnoughStartedError, UnhealthyClusterError."""
+        """Raises MemberNotFoundError, NotEnoughStartedMembersError, UnhealthyClusterError."""
         change = _build_conf_change(ConfChangeType.REMOVE_NODE, member)
         table = await self._validate_change(change)
         if self._strict and not table.get(member).is_learner:
             if not table.can_remove_voter(member):
-                raise NotEnoughStartedError
+                raise NotEnoughStartedMembersError
             up = member == self.front.id or self._network.active_since(member) is not None
             if up and self._count_healthy_voters() - 1 < 1 + (len(table.voters) - 1) // 2:
                 raise UnhealthyClusterError
@@ -89,7 +89,7 @@ class StandaloneStore(LocalStore):
         await self._propose_change(change)
 
     async def promote_member(self, member: int) -> None:
-        """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedError."""
+        """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedMembersError."""
         await self.front.promote_learner(member)
 
     async def _validate_change(self, change: ConfChange) -> MemberTable:

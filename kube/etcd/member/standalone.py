@@ -40,14 +40,14 @@ from kube.store.errors import (
     MemberNotLearnerError,
     NoLeaderError,
     NoSpaceError,
-    NotEnoughStartedError,
+    NotEnoughStartedMembersError,
     NotLeaderError,
     RequestTimeoutError,
     StoppedError,
     StoreError,
     TooManyRequestsError,
 )
-from kube.store.front import HASH_PAUSE, SWEEP_INTERVAL_SECONDS, ReplicaSlot, StoreFrontend
+from kube.store.front import HASH_PAUSE, SWEEP_INTERVAL_SECONDS, MemberWithStorage, StoreFrontend
 from kube.store.member import ENTRY_BYTES, Input, Member, StartElection, TransferLeadership
 from kube.store.membership import LEARNER_READY_FRACTION, MemberTable
 from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
@@ -79,11 +79,11 @@ HASH_TIMEOUT = 60.0
 """How many seconds a peer may take to hash its key space."""
 
 
-class ReadIndexRequestInput(msgspec.Struct, frozen=True):
+class QueuedReadIndexRequest(msgspec.Struct, frozen=True):
     context: int
 
 
-class ConfChangeProposalInput(msgspec.Struct, frozen=True, eq=False):
+class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
     proposal: PendingProposal
 
 
@@ -109,7 +109,7 @@ def create_memory_storage(table: MemberTable) -> MemoryStorage:
     return storage
 
 
-class StandaloneFrontend(StoreFrontend):
+class MemberClientRequestHandler(StoreFrontend):
     """Handles client requests for the local member ``id``. ``on_removed`` is called when the member is
     removed from the cluster, and should stop it.
     """
@@ -137,7 +137,7 @@ class StandaloneFrontend(StoreFrontend):
             )
         kept = storage if directory is None else directory.storages[member]
         assert kept is not None
-        self._local_replica = ReplicaSlot(member, kept)
+        self._local_replica = MemberWithStorage(member, kept)
         super().__init__(config, clock, rng, network, directory, [self._local_replica], cluster)
         self.id = member
         self._network = network
@@ -165,9 +165,9 @@ class StandaloneFrontend(StoreFrontend):
         config = self.config
         raft = Config(id=id_, election_ticks=config.election_ticks, heartbeat_ticks=config.heartbeat_ticks)
         handlers: dict[type, Callable[[Any], object]] = {
-            ReadIndexRequestInput: self._handle_read_index_request,
-            ConfChangeProposalInput: self._propose_conf_change,
-            Forward: self._handle_forward,
+            QueuedReadIndexRequest: self._handle_read_index_request,
+            QueuedConfChangeProposal: self._propose_conf_change,
+            Forward: self._handle_forwarded_proposals,
             Forwarded: self._handle_forward_response,
             Question: self._handle_peer_request,
             Answer: self._questions.handle_response,
@@ -184,8 +184,8 @@ class StandaloneFrontend(StoreFrontend):
             submit(StartElection())
         return member
 
-    def _submit_to_member(
-        self, wanted: PendingProposal | ReadIndexRequestInput | ConfChangeProposalInput
+    def _put_in_member_mailbox(
+        self, wanted: PendingProposal | QueuedReadIndexRequest | QueuedConfChangeProposal
     ) -> bool:
         """Put an input into the member's mailbox."""
         return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
@@ -284,8 +284,8 @@ class StandaloneFrontend(StoreFrontend):
 
     def _submit_locally(self, proposal: PendingProposal) -> None:
         proposal.owner = self._local_replica.member
-        wanted = ConfChangeProposalInput(proposal) if isinstance(proposal.request, ConfChange) else proposal
-        if not self._submit_to_member(wanted):
+        wanted = QueuedConfChangeProposal(proposal) if isinstance(proposal.request, ConfChange) else proposal
+        if not self._put_in_member_mailbox(wanted):
             proposal.owner = None
             self._unsent.append(proposal)
 
@@ -307,7 +307,7 @@ class StandaloneFrontend(StoreFrontend):
         member = self._member
         self._forwarding.handle_response(response, member.applied_index, member.applied_term)
 
-    def _handle_forward(self, forward: Forward) -> None:
+    def _handle_forwarded_proposals(self, forward: Forward) -> None:
         """Handles a batch of proposals from a follower. The response is sent immediately, so that it arrives
         before the new log entries.
         """
@@ -328,7 +328,7 @@ class StandaloneFrontend(StoreFrontend):
         fits = storage.has_disk_space_for(sum([size + ENTRY_BYTES for _, size in items]))
         return fits and (not storage.is_disk_full or all(only_removes_data(request) for request, _ in items))
 
-    def _propose_conf_change(self, wanted: ConfChangeProposalInput) -> None:
+    def _propose_conf_change(self, wanted: QueuedConfChangeProposal) -> None:
         proposal, member = wanted.proposal, self._member
         if proposal.owner is not member or proposal.future.done():
             return
@@ -373,9 +373,9 @@ class StandaloneFrontend(StoreFrontend):
         return await self._reads.wait_for_read_index(self._timeout_sweeps)
 
     def _request_read_index(self, context: int) -> bool:
-        return self._submit_to_member(ReadIndexRequestInput(context))
+        return self._put_in_member_mailbox(QueuedReadIndexRequest(context))
 
-    def _handle_read_index_request(self, wanted: ReadIndexRequestInput) -> None:
+    def _handle_read_index_request(self, wanted: QueuedReadIndexRequest) -> None:
         # If there is no leader, the request is sent again once there is one.
         self._member.node.read_index(wanted.context)
 
@@ -488,7 +488,7 @@ class StandaloneFrontend(StoreFrontend):
         return made
 
     async def _promote_learner_as_leader(self, learner: int) -> None:
-        """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedError."""
+        """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedMembersError."""
         member = self._member
         change = ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, learner),))
         member.machine.members.validate_change(change)
@@ -496,12 +496,12 @@ class StandaloneFrontend(StoreFrontend):
         if status.get(learner, 0) < LEARNER_READY_FRACTION * status.get(self.id, 0):
             raise LearnerNotReadyError(learner)
         if not member.machine.members.can_promote_learner():
-            raise NotEnoughStartedError
+            raise NotEnoughStartedMembersError
         await self.propose(change, CHANGE_BYTES)
 
     # ---- periodic work and shutdown
 
-    def _after_timeout_sweep(self) -> None:
+    def _after_request_timeout_check(self) -> None:
         self._reads.retry_or_fail_timed_out_reads(
             NoLeaderError if not self._raft_leader else RequestTimeoutError
         )

@@ -1,4 +1,4 @@
-"""A connection to a peer. It splits the received bytes into frames, and passes them to a ``ConnectionOwner``."""
+"""A connection to a peer. It splits the received bytes into frames, and passes them to a ``ConnectionEventHandler``."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,7 +23,7 @@ class ProtocolError(Exception):
     """The peer violated the protocol. Its connection is closed."""
 
 
-class ConnectionOwner(Protocol):
+class ConnectionEventHandler(Protocol):
     def on_open(self, connection: "Connection") -> None: ...
 
     def on_frame(self, connection: "Connection", kind: FrameKind, payload: bytes) -> None:
@@ -39,10 +39,10 @@ class Connection(asyncio.Protocol):
     """A framed peer connection. ``heard`` is when data was last received, and ``violated`` is true if the
     peer broke the protocol.
 
-    The ``ConnectionOwner`` receives no more callbacks after ``on_close``.
+    The ``ConnectionEventHandler`` receives no more callbacks after ``on_close``.
     """
 
-    def __init__(self, owner: ConnectionOwner, now: Callable[[], float], *, accepted: bool) -> None:
+    def __init__(self, owner: ConnectionEventHandler, now: Callable[[], float], *, accepted: bool) -> None:
         """``accepted`` is true for an inbound connection, on which the peer sends first."""
         self.heard = now()
         self.address = ""

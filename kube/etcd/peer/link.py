@@ -43,7 +43,7 @@ class HandshakeRejectedError(Exception):
 
 
 class OutboundConnection:
-    """The dialing side of a peer connection. Implements ConnectionOwner."""
+    """The dialing side of a peer connection. Implements ConnectionEventHandler."""
 
     def __init__(self, hello: Hello, wanted: FrameKind) -> None:
         """After the handshake, the peer may send only frames of the kind ``wanted``."""

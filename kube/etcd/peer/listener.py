@@ -54,7 +54,7 @@ class ListenError(Exception):
     """Listening on a peer URL failed."""
 
 
-class InboundHandler(Protocol):
+class InboundConnectionHandler(Protocol):
     """The callbacks through which the listener reports inbound connections."""
 
     def get_peer_admission_policy(self) -> PeerHandshakePolicy: ...
@@ -81,11 +81,11 @@ class InboundHandler(Protocol):
 
 
 class InboundConnection:
-    """The accepting side of a peer connection. Implements ConnectionOwner. ``hello`` is None before the handshake."""
+    """The accepting side of a peer connection. Implements ConnectionEventHandler. ``hello`` is None before the handshake."""
 
     def __init__(
         self,
-        receiver: InboundHandler,
+        receiver: InboundConnectionHandler,
         strangers: "_FailedHandshakeLogger",
         accepted: Callable[["InboundConnection"], None],
         forget: Callable[["InboundConnection"], None],
@@ -218,7 +218,7 @@ class _FailedHandshakeLogger:
 class PeerListener:
     """Listens on the peer URLs of one member. ``close_idle_connections`` must be called about twice a second."""
 
-    def __init__(self, receiver: InboundHandler, clock: Clock, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, receiver: InboundConnectionHandler, clock: Clock, tls: ssl.SSLContext | None) -> None:
         self._receiver = receiver
         self._clock = clock
         self._tls = tls

@@ -115,7 +115,7 @@ _SERIALIZABLE_ERRORS: Mapping[str, type[StoreError]] = {
         errors.MemberNotFoundError,
         errors.MemberNotLearnerError,
         errors.LearnerNotReadyError,
-        errors.NotEnoughStartedError,
+        errors.NotEnoughStartedMembersError,
         errors.UnhealthyClusterError,
         errors.NoLeaderError,
         errors.NoSpaceError,

@@ -199,7 +199,7 @@ class TCPNetwork:
                     link.ping()
             self._listener.close_idle_connections(SILENCE)
 
-    # ---- incoming connections (listener.InboundHandler)
+    # ---- incoming connections (listener.InboundConnectionHandler)
 
     def get_peer_admission_policy(self) -> PeerHandshakePolicy:
         ids = tuple(each.id for each in self._table.members)

@@ -20,12 +20,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.etcd.protobuf.extra import SERVER_MODULES, require_etcd_extra
+from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
 
-require_etcd_extra(SERVER_MODULES)
+require_grpc_dependencies(SERVER_MODULES)
 
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # see require_etcd_extra
-from google.protobuf.message import Message  # noqa: E402  # see require_etcd_extra
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # see require_grpc_dependencies
+from google.protobuf.message import Message  # noqa: E402  # see require_grpc_dependencies
 
 TABLES: Final = ("fields.tsv", "concurrency.tsv")
 Field: Final = descriptor_pb2.FieldDescriptorProto

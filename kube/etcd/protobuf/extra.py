@@ -8,7 +8,7 @@ SERVER_MODULES: Final = ("google.protobuf",)
 SERVER_AND_CLIENT_MODULES: Final = ("google.protobuf", "grpc.aio")
 
 
-class MissingExtraError(ImportError):
+class MissingGrpcDependencyError(ImportError):
     """A package for etcd's gRPC API is not installed. The message has the command that installs it."""
 
     def __init__(self, module: str) -> None:
@@ -19,10 +19,12 @@ class MissingExtraError(ImportError):
         )
 
 
-def require_etcd_extra(modules: tuple[str, ...] = SERVER_AND_CLIENT_MODULES) -> None:
-    """Raises MissingExtraError if a package is missing."""
+def require_grpc_dependencies(modules: tuple[str, ...] = SERVER_AND_CLIENT_MODULES) -> None:
+    """Raises MissingGrpcDependencyError if a package is missing."""
     for module in modules:
         try:
             import_module(module)
         except ImportError:
-            raise MissingExtraError("protobuf" if module.startswith("google") else "grpcio") from None
+            raise MissingGrpcDependencyError(
+                "protobuf" if module.startswith("google") else "grpcio"
+            ) from None

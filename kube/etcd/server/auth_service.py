@@ -51,13 +51,15 @@ class AuthService(GrpcService):
         raise RpcError(*response)
 
     async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature
-        return messages.AuthStatusResponse(header=await self.current_header(), enabled=False, authRevision=1)
+        return messages.AuthStatusResponse(
+            header=await self.build_current_response_header(), enabled=False, authRevision=1
+        )
 
     async def auth_disable(self, request: messages.AuthDisableRequest) -> messages.AuthDisableResponse:  # noqa: ARG002  # handler signature
-        return messages.AuthDisableResponse(header=await self.current_header())
+        return messages.AuthDisableResponse(header=await self.build_current_response_header())
 
     async def user_list(self, request: messages.AuthUserListRequest) -> messages.AuthUserListResponse:  # noqa: ARG002  # handler signature
-        return messages.AuthUserListResponse(header=await self.current_header())
+        return messages.AuthUserListResponse(header=await self.build_current_response_header())
 
     async def role_list(self, request: messages.AuthRoleListRequest) -> messages.AuthRoleListResponse:  # noqa: ARG002  # handler signature
-        return messages.AuthRoleListResponse(header=await self.current_header())
+        return messages.AuthRoleListResponse(header=await self.build_current_response_header())

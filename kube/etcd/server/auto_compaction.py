@@ -37,7 +37,7 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
         due = now + interval
 
 
-async def compact_revisions(store: LocalStore, clock: Clock, retention: int) -> None:
+async def run_revision_compaction_loop(store: LocalStore, clock: Clock, retention: int) -> None:
     """Compacts forever, keeping the last ``retention`` revisions."""
     while True:
         await clock.sleep(REVISION_PERIOD)

@@ -20,8 +20,8 @@ from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode
 from kube.etcd.server.http2.stream import Stream
-from kube.etcd.server.page_call import HttpPageRequestHandler
-from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.page_call import MonitoringRequestHandler
+from kube.etcd.server.page_router import HttpEndpointRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
 from kube.store.errors import Code, StoreError
 
@@ -95,11 +95,11 @@ class Dispatcher:
         admission: RpcAdmissionHook,
         max_message: int,
         *,
-        pages: PageRouter | None = None,
+        pages: HttpEndpointRouter | None = None,
     ) -> None:
         """``max_message`` is the maximum request size in bytes."""
         self.endpoints = endpoints
-        self.pages = pages or PageRouter({}, tasks)
+        self.pages = pages or HttpEndpointRouter({}, tasks)
         self.tasks = tasks
         self.admission = admission
         self.max_message = max_message
@@ -124,14 +124,16 @@ class Dispatcher:
 
     def _start_call(self, connection: Connection, stream: Stream, head: GrpcRequestHeaders) -> None:
         if head.refusal is not None:
-            if head.metadata.get(":method") == "GET" and self.pages.has_page(head.path):
-                HttpPageRequestHandler(self.pages, connection, stream, head.path)
+            if head.metadata.get(":method") == "GET" and self.pages.has_route(head.path):
+                MonitoringRequestHandler(self.pages, connection, stream, head.path)
             else:
                 connection.send_trailers(stream, head.refusal)
             return
         endpoint = self.endpoints.get(head.path)
         if endpoint is None:
-            connection.send_trailers(stream, trailers_only(*self._unknown_method_status(head.path)))
+            connection.send_trailers(
+                stream, encode_trailers_only_response(*self._unknown_method_status(head.path))
+            )
         elif endpoint.is_streaming:
             StreamingCall(self, connection, stream, endpoint, head)
         else:
@@ -154,7 +156,7 @@ def status_headers(code: Code, message: str) -> list[tuple[bytes, bytes]]:
     return [(b"grpc-status", b"%d" % code), (b"grpc-message", percent_encode(message))]
 
 
-def trailers_only(code: Code, message: str) -> bytes:
+def encode_trailers_only_response(code: Code, message: str) -> bytes:
     """Encodes a gRPC Trailers-Only response, which has a status and no messages."""
     return _RESPONSE_HEADERS + encode(status_headers(code, message))
 
@@ -175,7 +177,9 @@ def parse_grpc_request_headers(headers: Headers) -> GrpcRequestHeaders:
     try:
         timeout = parse_timeout(fields["grpc-timeout"]) if "grpc-timeout" in fields else None
     except ValueError as error:
-        return GrpcRequestHeaders(path, None, fields, trailers_only(Code.INTERNAL, str(error)))
+        return GrpcRequestHeaders(
+            path, None, fields, encode_trailers_only_response(Code.INTERNAL, str(error))
+        )
     refusal = None
     if fields.get(":method") != "POST":
         refusal = _non_grpc_response(
@@ -250,7 +254,7 @@ class _BaseGrpcCall:
         """Ends the call with an error status and no messages."""
         if self.timer is not None:
             self.timer.cancel()
-        self.connection.send_trailers(self.stream, trailers_only(code, message))
+        self.connection.send_trailers(self.stream, encode_trailers_only_response(code, message))
 
 
 class UnaryCall(_BaseGrpcCall):
@@ -294,7 +298,7 @@ class UnaryCall(_BaseGrpcCall):
         try:
             while self.connection.is_congested():
                 turn = self.dispatcher.loop.create_future()
-                self.connection.enqueue_capacity_waiter(partial(_wake_waiter, turn))
+                self.connection.call_when_not_congested(partial(_wake_waiter, turn))
                 await turn
             await self._invoke_handler(body)
         finally:

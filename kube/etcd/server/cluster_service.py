@@ -25,7 +25,7 @@ class ClusterService(GrpcService):
         just removed itself can't reach the leader.
         """
         members = [to_member_message(info) for info in await self.store.members(linearizable=False)]
-        return {"header": await self.current_header(), "members": members}
+        return {"header": await self.build_current_response_header(), "members": members}
 
     async def member_add(self, request: messages.MemberAddRequest) -> messages.MemberAddResponse:
         added = await self.store.add_member(tuple(request.peerURLs), learner=request.isLearner)
@@ -47,5 +47,5 @@ class ClusterService(GrpcService):
 
     async def member_list(self, request: messages.MemberListRequest) -> messages.MemberListResponse:
         found = await self.store.members(linearizable=request.linearizable)
-        header = await self.current_header()
+        header = await self.build_current_response_header()
         return messages.MemberListResponse(header=header, members=[to_member_message(info) for info in found])

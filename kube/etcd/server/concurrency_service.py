@@ -117,7 +117,7 @@ class LockService(GrpcService):
             raise
         if not (await self.store.range(mine.key)).kvs:
             raise RpcError(*_EXPIRED)
-        return messages.LockResponse(header=await self.current_header(), key=mine.key)
+        return messages.LockResponse(header=await self.build_current_response_header(), key=mine.key)
 
     async def unlock(self, request: messages.UnlockRequest) -> messages.UnlockResponse:
         result = await self.store.delete_range(request.key)
@@ -140,7 +140,7 @@ class ElectionService(GrpcService):
         except BaseException:
             await queue.dequeue(mine.key)
             raise
-        return messages.CampaignResponse(header=await self.current_header(), leader=leader)
+        return messages.CampaignResponse(header=await self.build_current_response_header(), leader=leader)
 
     async def proclaim(self, request: messages.ProclaimRequest) -> messages.ProclaimResponse:
         revision = await self._proclaim(request.leader, request.value)
@@ -176,9 +176,9 @@ class ElectionService(GrpcService):
                 await call.send(
                     messages.LeaderResponse(header=self.header(revision), kv=to_key_value_message(found))
                 )
-                await self._stream_proclamations(call, found.key, revision + 1)
+                await self._stream_leader_values(call, found.key, revision + 1)
 
-    async def _stream_proclamations(self, call: StreamingCall, key: bytes, start_revision: int) -> None:
+    async def _stream_leader_values(self, call: StreamingCall, key: bytes, start_revision: int) -> None:
         """Streams the values that a leader proclaims until its key is deleted."""
         watch = await self.store.watch(key, b"", start_revision)
         try:

@@ -138,18 +138,18 @@ def build_put_response(result: PutResult, header: Header) -> messages.PutRespons
     return messages.PutResponse(header=header, prev_kv=None if prev is None else to_key_value_message(prev))
 
 
-def delete_response(result: DeleteRangeResult, header: Header) -> messages.DeleteRangeResponse:
+def build_delete_range_response(result: DeleteRangeResult, header: Header) -> messages.DeleteRangeResponse:
     return messages.DeleteRangeResponse(
         header=header, deleted=result.deleted, prev_kvs=to_key_value_messages(result.prev_kvs)
     )
 
 
-def txn_response(result: TxnResult, header: Header) -> messages.TxnResponse:
-    responses = [_op_response(each) for each in result.responses]
+def build_txn_response(result: TxnResult, header: Header) -> messages.TxnResponse:
+    responses = [_build_response_op(each) for each in result.responses]
     return messages.TxnResponse(header=header, succeeded=result.succeeded, responses=responses)
 
 
-def _op_response(result: OpResult) -> messages.ResponseOp:
+def _build_response_op(result: OpResult) -> messages.ResponseOp:
     """Converts one result of a txn. As in etcd, its header has only the revision, and a nested txn's header
     is empty.
     """
@@ -160,6 +160,6 @@ def _op_response(result: OpResult) -> messages.ResponseOp:
         case PutResult():
             return messages.ResponseOp(response_put=build_put_response(result, header))
         case DeleteRangeResult():
-            return messages.ResponseOp(response_delete_range=delete_response(result, header))
+            return messages.ResponseOp(response_delete_range=build_delete_range_response(result, header))
         case TxnResult():
-            return messages.ResponseOp(response_txn=txn_response(result, messages.ResponseHeader()))
+            return messages.ResponseOp(response_txn=build_txn_response(result, messages.ResponseHeader()))

@@ -13,7 +13,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final
 
-from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
+from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
 from kube.etcd.server.page_router import MakePage, Query
 from kube.store.administration import AlarmType
 from kube.store.errors import StoreError
@@ -55,7 +55,7 @@ _CHECKS: Final[Mapping[str, Mapping[str, Check]]] = {
 }
 
 
-def build_health_pages(store: LocalStore) -> dict[str, MakePage]:
+def build_health_endpoint_handlers(store: LocalStore) -> dict[str, MakePage]:
     found: dict[str, MakePage] = {"/health": partial(_serve_health, store)}
     for path, checks in _CHECKS.items():
         found[path] = partial(_run_health_checks, store, checks)
@@ -66,7 +66,7 @@ def build_health_pages(store: LocalStore) -> dict[str, MakePage]:
 
 async def _run_health_checks(
     store: LocalStore, checks: Mapping[str, Check], query: Query
-) -> HttpPageResponse:
+) -> SimpleHttpResponse:
     lines, healthy = [], True
     for name, check in checks.items():
         if name in query.get("exclude", ()):
@@ -78,12 +78,12 @@ async def _run_health_checks(
         healthy = healthy and not problem
         lines.append(f"[-]{name} failed: {problem}\n" if problem else f"[+]{name} ok\n")
     if not healthy:
-        return HttpPageResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, "".join([*lines, "\n"]).encode())
+        return SimpleHttpResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, "".join([*lines, "\n"]).encode())
     shown = lines if "verbose" in query else []
-    return HttpPageResponse(HTTPStatus.OK, TEXT, "".join([*shown, "ok\n"]).encode())
+    return SimpleHttpResponse(HTTPStatus.OK, TEXT, "".join([*shown, "ok\n"]).encode())
 
 
-async def _serve_health(store: LocalStore, query: Query) -> HttpPageResponse:
+async def _serve_health(store: LocalStore, query: Query) -> SimpleHttpResponse:
     """Serves ``/health``, which requires a leader and no alarms except excluded ones. With
     ``?serializable=true``, no leader is required.
     """
@@ -97,7 +97,7 @@ async def _serve_health(store: LocalStore, query: Query) -> HttpPageResponse:
     return _build_health_response(f"ALARM {raised[0]}" if raised else "")
 
 
-def _build_health_response(reason: str) -> HttpPageResponse:
+def _build_health_response(reason: str) -> SimpleHttpResponse:
     status = HTTPStatus.SERVICE_UNAVAILABLE if reason else HTTPStatus.OK
     body = {"health": "false" if reason else "true", "reason": reason}
-    return HttpPageResponse(status, JSON, json.dumps(body, separators=(",", ":")).encode())
+    return SimpleHttpResponse(status, JSON, json.dumps(body, separators=(",", ":")).encode())

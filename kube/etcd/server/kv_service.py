@@ -5,13 +5,13 @@ from typing import Final
 from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
+    build_delete_range_response,
     build_put_response,
     build_range_response,
-    delete_response,
+    build_txn_response,
     parse_range_request,
     parse_txn_request,
     to_key_value_messages,
-    txn_response,
 )
 from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
@@ -49,18 +49,18 @@ class KVService(GrpcService):
 
     async def delete_range(self, request: messages.DeleteRangeRequest) -> messages.DeleteRangeResponse:
         result = await self.store.delete_range(request.key, request.range_end, prev_kv=request.prev_kv)
-        return delete_response(result, self.header(result.revision))
+        return build_delete_range_response(result, self.header(result.revision))
 
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
         result = await self.store.txn(parse_txn_request(request, self._max_txn_ops))
-        return txn_response(result, self.header(result.revision))
+        return build_txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
         """Compacts the store. The request's ``physical`` flag is ignored, because this call always waits
         until the compacted revisions are unreadable.
         """
         await self.store.compact(request.revision)
-        return messages.CompactionResponse(header=await self.current_header())
+        return messages.CompactionResponse(header=await self.build_current_response_header())
 
 
 async def encode_range_response(result: RangeResult, header: messages.ResponseHeader) -> bytes:

@@ -11,16 +11,18 @@ class LeaseService(GrpcService):
 
     async def lease_grant(self, request: messages.LeaseGrantRequest) -> messages.LeaseGrantResponse:
         granted = await self.store.grant(request.TTL, request.ID)
-        return messages.LeaseGrantResponse(header=await self.current_header(), ID=granted.id, TTL=granted.ttl)
+        return messages.LeaseGrantResponse(
+            header=await self.build_current_response_header(), ID=granted.id, TTL=granted.ttl
+        )
 
     async def lease_revoke(self, request: messages.LeaseRevokeRequest) -> messages.LeaseRevokeResponse:
         await self.store.revoke(request.ID)
-        return messages.LeaseRevokeResponse(header=await self.current_header())
+        return messages.LeaseRevokeResponse(header=await self.build_current_response_header())
 
     async def lease_keep_alive(self, call: StreamingCall) -> None:
         """Renews leases. A missing lease gets a TTL of 0, and the stream continues."""
         async for request in call:
-            header = await self.current_header()
+            header = await self.build_current_response_header()
             try:
                 ttl = (await self.store.keep_alive(request.ID)).ttl
             except LeaseNotFoundError:
@@ -31,7 +33,7 @@ class LeaseService(GrpcService):
         self, request: messages.LeaseTimeToLiveRequest
     ) -> messages.LeaseTimeToLiveResponse:
         """Returns a lease's remaining TTL, or -1 if the lease does not exist."""
-        header = await self.current_header()
+        header = await self.build_current_response_header()
         try:
             status = await self.store.time_to_live(request.ID, keys=request.keys)
         except LeaseNotFoundError:
@@ -47,5 +49,6 @@ class LeaseService(GrpcService):
     async def lease_leases(self, request: messages.LeaseLeasesRequest) -> messages.LeaseLeasesResponse:  # noqa: ARG002  # handler signature
         found = await self.store.leases()
         return messages.LeaseLeasesResponse(
-            header=await self.current_header(), leases=[messages.LeaseStatus(ID=lease) for lease in found]
+            header=await self.build_current_response_header(),
+            leases=[messages.LeaseStatus(ID=lease) for lease in found],
         )

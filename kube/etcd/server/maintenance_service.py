@@ -44,7 +44,7 @@ class MaintenanceService(GrpcService):
         else:
             raise RpcError(Code.INVALID_ARGUMENT, f"etcdserver: invalid action on alarms: {request.action}")
         return messages.AlarmResponse(
-            header=await self.current_header(),
+            header=await self.build_current_response_header(),
             alarms=[messages.AlarmMember(memberID=each.member, alarm=each.type) for each in alarms],
         )
 
@@ -68,7 +68,7 @@ class MaintenanceService(GrpcService):
 
     async def defragment(self, request: messages.DefragmentRequest) -> messages.DefragmentResponse:  # noqa: ARG002  # handler signature
         await self.store.defragment()
-        return messages.DefragmentResponse(header=await self.current_header())
+        return messages.DefragmentResponse(header=await self.build_current_response_header())
 
     async def hash(self, request: messages.HashRequest) -> messages.HashResponse:  # noqa: ARG002  # handler signature
         found = await self.store.hash_kv()
@@ -77,14 +77,16 @@ class MaintenanceService(GrpcService):
     async def hash_kv(self, request: messages.HashKVRequest) -> messages.HashKVResponse:
         found = await self.store.hash_kv(max(request.revision, 0))
         return messages.HashKVResponse(
-            header=await self.current_header(), hash=found.hash, compact_revision=found.compact_revision
+            header=await self.build_current_response_header(),
+            hash=found.hash,
+            compact_revision=found.compact_revision,
         )
 
     async def snapshot(self, call: StreamingCall) -> None:
         """Streams a backup in chunks, each with the number of remaining bytes. Other tasks run between chunks."""
         async for _ in call:
             break
-        header = await self.current_header()
+        header = await self.build_current_response_header()
         left = 0
         for piece in encode_backup(await self.store.state()):
             if piece:
@@ -94,7 +96,7 @@ class MaintenanceService(GrpcService):
 
     async def move_leader(self, request: messages.MoveLeaderRequest) -> messages.MoveLeaderResponse:
         await self.store.move_leader(request.targetID)
-        return messages.MoveLeaderResponse(header=await self.current_header())
+        return messages.MoveLeaderResponse(header=await self.build_current_response_header())
 
     async def downgrade(self, request: messages.DowngradeRequest) -> messages.DowngradeResponse:
         """Always fails with etcd's error for an invalid downgrade, because this store has no older version."""

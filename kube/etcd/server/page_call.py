@@ -6,13 +6,15 @@ from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import encode
 from kube.etcd.server.http2.stream import Stream
-from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.page_router import HttpEndpointRouter
 
 
-class HttpPageRequestHandler:
+class MonitoringRequestHandler:
     """Responds to an HTTP/2 GET request for a health, version or metrics page. Implements StreamReceiver."""
 
-    def __init__(self, pages: PageRouter, connection: Connection, stream: Stream, target: str) -> None:
+    def __init__(
+        self, pages: HttpEndpointRouter, connection: Connection, stream: Stream, target: str
+    ) -> None:
         """``target`` must be a path that ``pages`` serves."""
         self._connection = connection
         self._stream = stream
@@ -21,8 +23,8 @@ class HttpPageRequestHandler:
             self._send_http_page_response(pages, target), name=target
         )
 
-    async def _send_http_page_response(self, pages: PageRouter, target: str) -> None:
-        page = await pages.render_page(target)
+    async def _send_http_page_response(self, pages: HttpEndpointRouter, target: str) -> None:
+        page = await pages.render_response(target)
         head = (
             (b":status", b"%d" % page.status.value),
             (b"content-type", page.content_type.encode()),

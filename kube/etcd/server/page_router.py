@@ -6,21 +6,21 @@ from typing import NamedTuple
 from urllib.parse import parse_qs
 
 from kube.base.tasks import TaskOwner
-from kube.base.wire.pages import HttpPageResponse, Reply, error_page
+from kube.base.wire.pages import Reply, SimpleHttpResponse, error_page
 
 Query = Mapping[str, list[str]]
-MakePage = Callable[[Query], Awaitable[HttpPageResponse]]
+MakePage = Callable[[Query], Awaitable[SimpleHttpResponse]]
 
 
-class PageRouter(NamedTuple):
+class HttpEndpointRouter(NamedTuple):
     by_path: Mapping[str, MakePage]
     tasks: TaskOwner
 
-    def has_page(self, target: str) -> bool:
+    def has_route(self, target: str) -> bool:
         """Returns whether a page exists for ``target``, a path with an optional query string."""
         return target.partition("?")[0] in self.by_path
 
-    async def render_page(self, target: str) -> HttpPageResponse:
+    async def render_response(self, target: str) -> SimpleHttpResponse:
         path, _, query = target.partition("?")
         return await self.by_path[path](parse_qs(query, keep_blank_values=True))
 
@@ -28,9 +28,9 @@ class PageRouter(NamedTuple):
         """Handles an HTTP/1 request from a ``SingleRequestHTTPProtocol``."""
 
         async def render_and_reply() -> None:
-            reply(await self.render_page(target))
+            reply(await self.render_response(target))
 
-        if not self.has_page(target):
+        if not self.has_route(target):
             reply(error_page(HTTPStatus.NOT_FOUND))
         elif method not in {"GET", "HEAD"}:
             reply(error_page(HTTPStatus.METHOD_NOT_ALLOWED))

@@ -8,8 +8,8 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
-from kube.etcd.server.health_pages import build_health_pages
+from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
+from kube.etcd.server.health_pages import build_health_endpoint_handlers
 from kube.etcd.server.maintenance_service import SERVER_VERSION
 from kube.etcd.server.page_router import MakePage, Query
 from kube.store.errors import StoreError
@@ -63,28 +63,28 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
 
 def build_http_endpoint_handlers(store: LocalStore) -> dict[str, MakePage]:
     return {
-        **build_health_pages(store),
+        **build_health_endpoint_handlers(store),
         "/version": _serve_version,
         "/metrics": partial(_serve_metrics, store),
     }
 
 
-async def _serve_version(_: Query) -> HttpPageResponse:
+async def _serve_version(_: Query) -> SimpleHttpResponse:
     cluster = ".".join([*SERVER_VERSION.split(".")[:2], "0"])
     versions = {"etcdserver": SERVER_VERSION, "etcdcluster": cluster}
-    return HttpPageResponse(HTTPStatus.OK, JSON, json.dumps(versions, separators=(",", ":")).encode())
+    return SimpleHttpResponse(HTTPStatus.OK, JSON, json.dumps(versions, separators=(",", ":")).encode())
 
 
-async def _serve_metrics(store: LocalStore, _: Query) -> HttpPageResponse:
+async def _serve_metrics(store: LocalStore, _: Query) -> SimpleHttpResponse:
     try:
         status = await store.status()
     except StoreError as error:
-        return HttpPageResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, error.message.encode())
+        return SimpleHttpResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, error.message.encode())
     lines = [
         f"# HELP {name} {text}\n# TYPE {name} {kind}\n{name} {read(status)}\n"
         for name, kind, text, read in _METRICS
     ]
-    return HttpPageResponse(
+    return SimpleHttpResponse(
         HTTPStatus.OK,
         "text/plain; version=0.0.4; charset=utf-8",
         "".join([*lines, *_resident_memory_metric_lines()]).encode(),

@@ -14,7 +14,7 @@ from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import PREFACE
 from kube.etcd.server.http2.limits import Http2Limits
-from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.page_router import HttpEndpointRouter
 
 _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")
 
@@ -27,7 +27,7 @@ class ServerProtocol(asyncio.Protocol):
     def __init__(
         self,
         dispatcher: Dispatcher | None,
-        pages: PageRouter,
+        pages: HttpEndpointRouter,
         limits: Http2Limits,
         came: Callable[["ServerProtocol"], None],
         gone: Callable[["ServerProtocol"], None],

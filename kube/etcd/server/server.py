@@ -25,10 +25,10 @@ from kube.etcd.server.kv_service import KVService
 from kube.etcd.server.leadership import LeadershipMonitor
 from kube.etcd.server.lease_service import LeaseService
 from kube.etcd.server.maintenance_service import MaintenanceService
-from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.page_router import HttpEndpointRouter
 from kube.etcd.server.pages import build_http_endpoint_handlers
 from kube.etcd.server.protocol import ServerProtocol
-from kube.etcd.server.service import collect_endpoints
+from kube.etcd.server.service import collect_grpc_methods_by_path
 from kube.etcd.server.unix_socket import UnixAcceptor
 from kube.etcd.server.watch_service import WatchService
 from kube.store.errors import StoppedError
@@ -81,9 +81,9 @@ class EtcdServer:
             ElectionService(store),
             HealthService(store, lambda: leadership.healthy, leadership.health_changed_future),
         ]
-        self._pages = PageRouter(build_http_endpoint_handlers(store), self._tasks)
+        self._pages = HttpEndpointRouter(build_http_endpoint_handlers(store), self._tasks)
         self._dispatcher = Dispatcher(
-            collect_endpoints(services),
+            collect_grpc_methods_by_path(services),
             self._tasks,
             leadership,
             config.max_request_bytes + GRPC_OVERHEAD,

@@ -49,10 +49,10 @@ class GrpcService:
             raft_term=store.raft_term,
         )
 
-    async def current_header(self) -> messages.ResponseHeader:
+    async def build_current_response_header(self) -> messages.ResponseHeader:
         """Returns a response header with this member's current revision."""
         return self.header((await self.store.status()).revision)
 
 
-def collect_endpoints(services: Iterable[GrpcService]) -> dict[str, GrpcMethod]:
+def collect_grpc_methods_by_path(services: Iterable[GrpcService]) -> dict[str, GrpcMethod]:
     return {path: each for service in services for path, each in service.endpoints().items()}

@@ -137,7 +137,9 @@ def watched_range(request: messages.WatchCreateRequest) -> tuple[bytes, bytes]:
     return request.key or b"\0", request.range_end
 
 
-def validate_create_request(request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]) -> str:
+def validate_watch_create_request(
+    request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]
+) -> str:
     """Returns etcd's message for why the watch is rejected, or an empty string."""
     key, end = watched_range(request)
     if end and end != ALL_KEYS_END and key >= end:
@@ -249,11 +251,11 @@ class WatchSession:
     async def _build_control_response(
         self, watch: int, *, created: bool = False, canceled: bool = False
     ) -> messages.WatchResponse:
-        header = await self._service.current_header()
+        header = await self._service.build_current_response_header()
         return messages.WatchResponse(header=header, watch_id=watch, created=created, canceled=canceled)
 
     async def _create_watch(self, request: messages.WatchCreateRequest) -> None:
-        refusal = validate_create_request(request, self._watches)
+        refusal = validate_watch_create_request(request, self._watches)
         if refusal:
             response = await self._build_control_response(NO_WATCH_ID, created=True, canceled=True)
             response.cancel_reason = refusal
@@ -278,7 +280,7 @@ class WatchSession:
         self._watches.pop(watch.id, None)
         self._ready.pop(watch, None)
         for batch, size in watch.pending:
-            self._subtract_from_queue_totals(batch, size)
+            self._decrement_pending_event_counts(batch, size)
         watch.pending.clear()
         if self._progress_of.pop(watch, self) is None:
             self._on_store_progress_reported()
@@ -353,7 +355,7 @@ class WatchSession:
             self._weighed = (batch, prev_kv, size)
         return size
 
-    def _subtract_from_queue_totals(self, batch: WatchBatch, size: int) -> None:
+    def _decrement_pending_event_counts(self, batch: WatchBatch, size: int) -> None:
         self._pending -= len(batch.events)
         self._pending_bytes -= size
 
@@ -373,7 +375,7 @@ class WatchSession:
             self._progress_wanted = True
             self._wake_writer()
 
-    def _consume_progress_notify_revision(self) -> int:
+    def _pop_due_progress_revision(self) -> int:
         """Returns the revision to report in a progress notification, which is the lowest revision of all
         watches. Returns 0 if no notification was requested, or if the revision is not known yet.
         """
@@ -406,7 +408,7 @@ class WatchSession:
             # notification must not cover events that arrive later, because those are sent in the next
             # iteration.
             round_, self._ready = self._ready, {}
-            progress = self._consume_progress_notify_revision()
+            progress = self._pop_due_progress_revision()
             while self._control:
                 await self._call.send(self._control.popleft())
             if self._control_room is not None and not self._control_room.done():
@@ -426,7 +428,7 @@ class WatchSession:
             if self._watches.get(watch.id) is not watch:
                 return
             batch, size = watch.pending.popleft()
-            self._subtract_from_queue_totals(batch, size)
+            self._decrement_pending_event_counts(batch, size)
             if batch.error is not None:
                 await self._send_cancellation(watch, batch.error)
             elif not batch.events:

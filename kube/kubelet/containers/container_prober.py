@@ -15,7 +15,7 @@ class ContainerProber:
         self._runtime = runtime
         self._streams = streams
 
-    def has_scripted_readiness(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # used only for simulated pods
+    def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # used only for simulated pods
         return False
 
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Any) -> tuple[bool, str]:  # noqa: ARG002  # used only for simulated pods

@@ -104,7 +104,7 @@ def compute_oom_score_adjustment(pod: Pod, container: Container, memory_capacity
     qos = get_pod_qos_class(pod)
     if qos != "Burstable":
         return GUARANTEED_OOM_SCORE if qos == "Guaranteed" else BEST_EFFORT_OOM_SCORE
-    rest = _pod_memory_share_per_container(pod)
+    rest = _leftover_memory_per_container(pod)
     capacity = max(memory_capacity, 1)
     score = 1000 - 1000 * (_get_quantity_in_units(container.resources.requests, "memory") + rest) // capacity
     if is_sidecar(container) and any(each.name == container.name for each in pod.spec.init_containers):
@@ -122,7 +122,7 @@ def is_critical_pod(pod: Pod) -> bool:
     return is_mirror_pod(pod) or is_static_pod(pod) or (pod.spec.priority or 0) >= _CRITICAL_PRIORITY
 
 
-def _pod_memory_share_per_container(pod: Pod) -> int:
+def _leftover_memory_per_container(pod: Pod) -> int:
     """Returns each container's equal share of the pod-level memory request that is left after subtracting the
     containers' own requests.
     """

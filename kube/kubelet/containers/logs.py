@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator
 from typing import Final
 
 from kube.api.types.core_v1 import PodLogOptions
-from kube.apimachinery.time import micro_from_seconds, to_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds, to_seconds
 from kube.cri.streaming import ClosableLog, ContainerLog, LogLine
 
 CHUNK_SIZE: Final = 64 * 1024
@@ -59,4 +59,4 @@ def _first_line_number(log: ContainerLog, options: PodLogOptions, now: float) ->
 
 
 def _format_timestamp(line: LogLine) -> bytes:
-    return f"{micro_from_seconds(line.time)[:-1]}000Z ".encode()
+    return f"{micro_time_from_unix_seconds(line.time)[:-1]}000Z ".encode()

@@ -40,7 +40,7 @@ class ContainerProbeStatus(Struct, frozen=True):
 class ProbeRunner(Protocol):
     """Runs exec, HTTP, TCP and gRPC probes. Calls may use the network and raise RuntimeServiceError."""
 
-    def has_scripted_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
+    def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
         """Returns whether the pod's annotations control the container's readiness, so that it must be probed
         even without a readiness probe.
         """

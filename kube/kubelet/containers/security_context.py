@@ -180,7 +180,7 @@ def build_container_security_context(
     )
 
 
-def common_run_as_user(pod: Pod) -> int | None:
+def uid_shared_by_all_containers(pod: Pod) -> int | None:
     """Returns the UID that all containers run as, or None if their UIDs differ. The result is used as the
     owner of the pod's service account token files.
     """

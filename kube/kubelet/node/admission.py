@@ -154,13 +154,13 @@ def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Pod
         return _out_of_resource_rejection("pods", 1, len(usage.pods), allocatable.get("pods", 0) // 10**9)
     name = min(lacking, key=lambda each: _RESOURCE_CHECK_ORDER.get(each, len(_RESOURCE_CHECK_ORDER)))
     requested, used = usage.get_pod_requests(pod)[name], usage.amounts.get(name, 0)
-    unit = display_unit_in_nanos(name)
+    unit = nanounits_per_display_unit(name)
     return _out_of_resource_rejection(
         name, -(-requested // unit), -(-used // unit), allocatable.get(name, 0) // unit
     )
 
 
-def display_unit_in_nanos(name: str) -> int:
+def nanounits_per_display_unit(name: str) -> int:
     """Returns the unit in which messages report a resource: millicores for CPU, and whole units otherwise."""
     return 10**6 if name == "cpu" else 10**9
 
@@ -168,14 +168,14 @@ def display_unit_in_nanos(name: str) -> int:
 _RESOURCE_CHECK_ORDER: Final = {"cpu": 0, "memory": 1, "ephemeral-storage": 2}
 
 
-def _predicate_rejection(name: str, why: str) -> PodAdmissionRejection:
+def _build_predicate_rejection(name: str, why: str) -> PodAdmissionRejection:
     return PodAdmissionRejection(name, f"Predicate {name} failed: {why}")
 
 
 def _check_node_affinity(pod: Pod, node: Node) -> PodAdmissionRejection | None:
     if matches_node_selector_and_affinity(pod.spec, node):
         return None
-    return _predicate_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
+    return _build_predicate_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
 def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> PodAdmissionRejection | None:
@@ -184,7 +184,7 @@ def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> PodAdmissionRejecti
             for other_protocol, other_address, other_number in usage.ports:
                 overlap = address == other_address or ANY_ADDRESS in (address, other_address)
                 if number == other_number and protocol == other_protocol and overlap:
-                    return _predicate_rejection(
+                    return _build_predicate_rejection(
                         "NodePorts", "node(s) didn't have free ports for the requested pod ports"
                     )
     return None
@@ -193,5 +193,7 @@ def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> PodAdmissionRejecti
 def _check_taints(pod: Pod, node: Node) -> PodAdmissionRejection | None:
     taints = node.spec.taints
     if taints and find_untolerated_taint(taints, pod.spec.tolerations, ("NoExecute",)) is not None:
-        return _predicate_rejection("TaintToleration", "node(s) had taints that the pod didn't tolerate")
+        return _build_predicate_rejection(
+            "TaintToleration", "node(s) had taints that the pod didn't tolerate"
+        )
     return None

@@ -46,7 +46,7 @@ from kube.kubelet.containers.security_context import (
 )
 from kube.kubelet.containers.service_environment import MASTER, build_service_env_vars
 from kube.kubelet.containers.termination import read_termination_message
-from kube.kubelet.node.devices import reject_if_devices_needed
+from kube.kubelet.node.devices import reject_pod_if_it_needs_devices
 
 ETC_HOSTS_PATH: Final = "/etc/hosts"
 _POD_TMPFS_ROOT: Final = Path("/run/kubelet/pods")
@@ -136,9 +136,9 @@ class ContainerManager:
         )
         return complete, warning
 
-    async def reject_if_devices_needed(self, pod: Pod) -> None:
+    async def reject_pod_if_it_needs_devices(self, pod: Pod) -> None:
         """Raises an error if the pod needs a DRA driver or a device plugin. See ``kube.kubelet.node.devices``."""
-        await reject_if_devices_needed(self._client, pod)
+        await reject_pod_if_it_needs_devices(self._client, pod)
 
     def prepare_pod(self, pod: Pod, config: PodSandboxConfig) -> None:
         """Creates the pod's directories and cgroup. Raises OSError."""
@@ -196,7 +196,7 @@ class ContainerManager:
         return replace(
             config,
             log_path=f"{container.name}/{config.attempt}.log",
-            mounts=(*config.mounts, *self._create_managed_mounts(pod, container, config, ips)),
+            mounts=(*config.mounts, *self._mount_hosts_and_termination_log(pod, container, config, ips)),
             labels={
                 "io.kubernetes.container.name": container.name,
                 "io.kubernetes.pod.name": pod.metadata.name,
@@ -210,7 +210,7 @@ class ContainerManager:
             linux=LinuxContainerConfig(limits, security),
         )
 
-    def _create_managed_mounts(
+    def _mount_hosts_and_termination_log(
         self, pod: Pod, container: Container, config: ContainerConfig, ips: tuple[str, ...]
     ) -> tuple[Mount, ...]:
         """Creates /etc/hosts and the termination message file, and returns their mounts."""

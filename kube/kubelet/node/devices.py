@@ -3,7 +3,7 @@
 Semantics: ``PrepareResources`` of pkg/kubelet/cm/dra, and ``Allocate`` of pkg/kubelet/cm/devicemanager.
 """
 
-from kube.api.helpers.device_claims import NoClaimError, resolve_resource_claim_name
+from kube.api.helpers.device_claims import ResourceClaimUnavailableError, resolve_resource_claim_name
 from kube.api.helpers.resource_names import may_be_dra_resource
 from kube.api.helpers.resources import pod_requests
 from kube.api.types.core_v1 import Node, Pod
@@ -13,7 +13,7 @@ from kube.client.typed import TypedClient
 from kube.kubelet.container import ResourceClaimError
 
 
-async def reject_if_devices_needed(client: TypedClient, pod: Pod) -> None:
+async def reject_pod_if_it_needs_devices(client: TypedClient, pod: Pod) -> None:
     """Raises ResourceClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or
     ApiError if a request fails.
 
@@ -21,7 +21,7 @@ async def reject_if_devices_needed(client: TypedClient, pod: Pod) -> None:
     """
     try:
         names = [resolve_resource_claim_name(pod, each) for each in pod.spec.resource_claims]
-    except NoClaimError as error:
+    except ResourceClaimUnavailableError as error:
         raise ResourceClaimError(str(error)) from None
     if pod.status.extended_resource_claim_status is not None:
         names.append(pod.status.extended_resource_claim_status.resource_claim_name)

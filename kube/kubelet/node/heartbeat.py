@@ -20,7 +20,7 @@ from kube.base.chance import SeededRandom
 from kube.client.typed import TypedClient
 from kube.cri.interface import Image, RuntimeServiceError
 from kube.kubelet import events
-from kube.kubelet.config import NeverFailingNodeConfig
+from kube.kubelet.config import AlwaysHealthyNodeConfig
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import (
@@ -152,7 +152,7 @@ class NodeHeartbeat:
 
     # Heartbeats
 
-    def send_now(self) -> None:
+    def trigger_heartbeat(self) -> None:
         """Send a heartbeat now, because the status has changed."""
         self._outdated = True
         if self._pause is not None and not self._pause.done():
@@ -175,7 +175,7 @@ class NodeHeartbeat:
             else:
                 self._last_error = ""
                 self._failures = 0
-                if isinstance(self._state.config, NeverFailingNodeConfig):
+                if isinstance(self._state.config, AlwaysHealthyNodeConfig):
                     now = max(now, await self._wait_for_status_change())
                 next_ = now + self._interval - (now - self._first_heartbeat_time) % self._interval
             self._pause = pause = self._timers.wait_on_shared_timer(next_, self._period)

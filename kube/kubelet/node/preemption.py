@@ -11,7 +11,7 @@ from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.helpers.resources import Amounts, pod_requests
 from kube.api.types.core_v1 import Pod
 from kube.kubelet.containers.linux_resources import is_critical_pod
-from kube.kubelet.node.admission import display_unit_in_nanos
+from kube.kubelet.node.admission import nanounits_per_display_unit
 
 PREEMPTION_MESSAGE: Final = "Preempted in order to admit critical pod"
 DISRUPTION_MESSAGE: Final = "Pod was preempted by Kubelet to accommodate a critical pod."
@@ -36,7 +36,7 @@ def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Po
     best_effort, burstable, guaranteed = classes.values()
     if missing := _remaining_shortfall(lacking, (*best_effort, *burstable, *guaranteed)):
         shown = "".join(
-            f"(res: {name}, q: {-(-amount // display_unit_in_nanos(name))}), "
+            f"(res: {name}, q: {-(-amount // nanounits_per_display_unit(name))}), "
             for name, amount in missing.items()
         )
         raise NoVictimsError(f"no set of running pods found to reclaim resources: [{shown}]")
@@ -60,7 +60,7 @@ def _is_preemptable(pod: Pod, other: Pod) -> bool:
 
 
 def _requested_amount(pod: Pod, name: str) -> int:
-    return display_unit_in_nanos(name) if name == "pods" else pod_requests(pod).get(name, 0)
+    return nanounits_per_display_unit(name) if name == "pods" else pod_requests(pod).get(name, 0)
 
 
 def _remaining_shortfall(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:

@@ -73,7 +73,7 @@ class RuntimeHelper:
             linux=HOST_NETWORK if pod.spec.host_network else DEFAULT_POD,
         )
 
-    def complete_pod_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+    def add_kubelet_fields_to_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         """Adds information that only the kubelet has to the runtime's pod status. ``hooked`` holds the IDs of
         containers whose postStart hook is running.
         """
@@ -107,13 +107,13 @@ class RuntimeHelper:
 
     # Containers
 
-    def pulls_instantly(self, spec: ImageSpec) -> bool:
+    def is_image_pull_instant(self, spec: ImageSpec) -> bool:
         return isinstance(self._images, SimulatedImages) and self._images.is_pull_instant(spec)
 
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await self._images.pull_image(spec)
 
-    async def complete_container_config(
+    async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         """Adds environment variables, mounts and limits to a config that has only the image and command.

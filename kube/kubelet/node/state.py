@@ -35,7 +35,7 @@ class SimulatedUsageSource(Struct):
     of: UsageProvider | None = None
 
 
-class PodScriptProvider(Protocol):
+class SimulationAnnotationProvider(Protocol):
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
 
@@ -57,7 +57,7 @@ class NodeState:
         clock: Clock,
         helper: "Callable[[NodeState], RuntimeHelper] | None" = None,
         registrar: TypedClient | None = None,
-        simulation: PodScriptProvider | None = None,
+        simulation: SimulationAnnotationProvider | None = None,
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
@@ -123,10 +123,10 @@ class NodeState:
         ):
             return False
         self.node = node
-        self.notify_changed()
+        self.notify_node_changed()
         return True
 
-    def notify_changed(self) -> None:
+    def notify_node_changed(self) -> None:
         """Report that the Node or the images of the node have changed."""
         if self._change is not None:
             self._change.set()
@@ -199,7 +199,7 @@ class NodeState:
         """Returns the UIDs of the pods that are waiting for free resources, highest priority first."""
         return sorted(self.deferred, key=self.deferred.__getitem__)
 
-    def release_pod(self, uid: str) -> None:
+    def release_pod_resources(self, uid: str) -> None:
         """Frees the resources of a terminated pod and cancels its object watches."""
         self.usage.remove(uid)
         self.deferred.pop(uid, None)
@@ -207,7 +207,7 @@ class NodeState:
 
     def forget_pod(self, uid: str) -> None:
         """Drops all state of a deleted pod."""
-        self.release_pod(uid)
+        self.release_pod_resources(uid)
         self._container_backoffs.pop(uid, None)
         self._image_backoffs.pop(uid, None)
 

@@ -40,7 +40,7 @@ from kube.apimachinery import quantity
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import micro_from_seconds, time_from_unix_seconds
+from kube.apimachinery.time import micro_time_from_unix_seconds, time_from_unix_seconds
 from kube.base.cache import memoize
 from kube.cri.interface import Image
 from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig
@@ -339,6 +339,6 @@ def renew_lease(lease: Lease, config: KubeletConfig, now: float) -> Lease:
         lease.spec if lease.spec.holder_identity else LeaseSpec(),
         holder_identity=config.node_name,
         lease_duration_seconds=config.node_lease_duration_seconds,
-        renew_time=micro_from_seconds(now),
+        renew_time=micro_time_from_unix_seconds(now),
     )
     return replace(lease, spec=spec)

@@ -61,23 +61,25 @@ def volume_references(volume: Volume) -> Iterator[RequiredObjectReference]:
         for source in volume.projected.sources:
             if (projected := source.config_map) is not None:
                 yield RequiredObjectReference(
-                    ConfigMap, projected.name, _item_keys(projected.items), bool(projected.optional)
+                    ConfigMap, projected.name, _key_to_path_keys(projected.items), bool(projected.optional)
                 )
             elif (secret := source.secret) is not None:
                 yield RequiredObjectReference(
-                    Secret, secret.name, _item_keys(secret.items), bool(secret.optional)
+                    Secret, secret.name, _key_to_path_keys(secret.items), bool(secret.optional)
                 )
     elif (config := volume.config_map) is not None:
-        yield RequiredObjectReference(ConfigMap, config.name, _item_keys(config.items), bool(config.optional))
+        yield RequiredObjectReference(
+            ConfigMap, config.name, _key_to_path_keys(config.items), bool(config.optional)
+        )
     elif (mounted := volume.secret) is not None:
         yield RequiredObjectReference(
-            Secret, mounted.secret_name, _item_keys(mounted.items), bool(mounted.optional)
+            Secret, mounted.secret_name, _key_to_path_keys(mounted.items), bool(mounted.optional)
         )
     elif volume.persistent_volume_claim is not None:
         yield RequiredObjectReference(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name)
 
 
-def _item_keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
+def _key_to_path_keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
     return tuple(item.key for item in items) if items else ()
 
 

@@ -93,7 +93,7 @@ def compute_pod_actions(
         first = _start_actions_for_new_sandbox(spec, status)
         return PodActions(create_sandbox=True, attempt=attempt, start=first)
     for container in all_containers(spec):
-        if container.restart_policy_rules and _triggers_restart_all(
+        if container.restart_policy_rules and _exit_restarts_all_containers(
             container, status.find_container_status(container.name)
         ):
             return RESTART_ALL_ACTIONS
@@ -108,7 +108,7 @@ def compute_pod_actions(
     return steps.to_pod_actions()
 
 
-def _triggers_restart_all(container: Container, known: ContainerStatus | None) -> bool:
+def _exit_restarts_all_containers(container: Container, known: ContainerStatus | None) -> bool:
     return (
         known is not None
         and known.state is ContainerState.EXITED
@@ -126,7 +126,7 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
     for container in (*spec.containers, *spec.init_containers):
         for known in status.containers:
             if known.name == container.name:
-                (causes if _triggers_restart_all(container, known) else others).append(known)
+                (causes if _exit_restarts_all_containers(container, known) else others).append(known)
     return others + causes
 
 
@@ -193,7 +193,7 @@ class _ActionPlanner(Struct):
     def _plan_sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
         """Adds the actions that a sidecar needs, and returns whether the containers after it may start."""
         if known is not None and known.state is ContainerState.RUNNING:
-            return self._plan_kill_if_changed_or_failed(container, known).started
+            return self._plan_kill_if_stale_or_unhealthy(container, known).started
         if known is None or known.id not in self.under_way:
             self.start.append(StartContainerAction(container, "sidecar", _status_if_exited(known)))
         return False
@@ -218,7 +218,7 @@ class _ActionPlanner(Struct):
             if known is None:
                 self.start.append(StartContainerAction(container, "regular"))
             elif known.state is ContainerState.RUNNING:
-                self._plan_kill_if_changed_or_failed(container, known)
+                self._plan_kill_if_stale_or_unhealthy(container, known)
             elif known.state is ContainerState.EXITED:
                 again = self.replaced.get(known.name) == known.id
                 if not again and not should_restart(container, self.spec, known.exit_code):
@@ -229,7 +229,7 @@ class _ActionPlanner(Struct):
             lives = True
         self.finished = not lives
 
-    def _plan_kill_if_changed_or_failed(
+    def _plan_kill_if_stale_or_unhealthy(
         self, container: Container, known: ContainerStatus
     ) -> ContainerProbeStatus:
         health = self.health.get(known.id, HEALTHY)

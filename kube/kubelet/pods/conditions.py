@@ -16,7 +16,7 @@ from kube.api.helpers.pods import (
     POD_SCHEDULED,
     SUCCEEDED,
 )
-from kube.api.helpers.restarts import has_restart_all_rule
+from kube.api.helpers.restarts import has_restart_all_containers_rule
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec
 from kube.apimachinery.time import Time
 from kube.base.cache import memoize
@@ -78,8 +78,8 @@ def build_pod_conditions(
         containers_ready,
         CONDITION_TRUE,
     )
-    if has_restart_all_rule(pod.spec):
-        verdicts = (*verdicts, _restart_all_condition(phase, resetting=resetting))
+    if has_restart_all_containers_rule(pod.spec):
+        verdicts = (*verdicts, _containers_restarting_condition(phase, resetting=resetting))
     before = tuple(each for each in old if each.type in KUBELET_CONDITIONS)
     own = _build_kubelet_conditions(verdicts, before, pod.metadata.generation, now)
     return (*foreign, *resizing, *own) if foreign or resizing else own
@@ -97,7 +97,7 @@ def _build_kubelet_conditions(
     )
 
 
-def _restart_all_condition(phase: str, *, resetting: bool) -> ConditionState:
+def _containers_restarting_condition(phase: str, *, resetting: bool) -> ConditionState:
     if phase in (SUCCEEDED, FAILED):
         return False, POD_COMPLETED if phase == SUCCEEDED else POD_FAILED, ""
     if resetting:

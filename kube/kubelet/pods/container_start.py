@@ -105,7 +105,7 @@ class ContainerStarter:
         config = self._build_container_config(pod, start, status, image)
         helper = self._node.helper
         try:
-            config = await helper.complete_container_config(config, container, pod, status)
+            config = await helper.add_env_mounts_and_limits(config, container, pod, status)
         except VolumeError as error:
             self._node.record_warning(events.pod_reference(pod), events.FAILED_MOUNT_VOLUME, str(error))
             self._delay_container_retry(container)
@@ -142,7 +142,7 @@ class ContainerStarter:
             name=container.name,
             image=container.image,
             image_ref=image,
-            attempt=self._next_attempt(pod, container, status),
+            attempt=self._next_attempt_number(pod, container, status),
             command=container.command,
             args=container.args,
             working_dir=container.working_dir,
@@ -232,7 +232,7 @@ class ContainerStarter:
         finally:
             self.hooked.pop(container_id, None)
 
-    def _next_attempt(self, pod: Pod, container: Container, status: PodStatus) -> int:
+    def _next_attempt_number(self, pod: Pod, container: Container, status: PodStatus) -> int:
         """Returns the container's next attempt number, counting from 0. If the runtime has lost the
         container, as after a power failure, the previous number is taken from the pod's API status.
         """

@@ -67,7 +67,7 @@ class ContainerStopper:
         clock = self._node.clock
         grace = max(grace, MIN_GRACE_PERIOD_SECONDS)
         end = clock.monotonic() + grace
-        running, sidecars = _split_containers_to_stop(pod, status)
+        running, sidecars = _split_main_and_sidecar_containers(pod, status)
         for each in (*running, *sidecars):
             self._record_killing_event_once(pod, each, f"Stopping container {each.name}")
         if len(running) == 1:
@@ -101,7 +101,7 @@ class ContainerStopper:
         self._node.record_event(reference, events.KILLING_CONTAINER, message)
 
 
-def _split_containers_to_stop(
+def _split_main_and_sidecar_containers(
     pod: Pod, status: PodStatus
 ) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
     """Returns the containers to stop concurrently, and the sidecars to stop one by one afterwards."""

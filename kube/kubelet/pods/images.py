@@ -73,10 +73,10 @@ class ImagePuller:
             if policy == "Never":
                 return None, self._report_err_image_never_pull(container, reference)
         # If the pull takes no time, await it here, so that the container is never reported as waiting for it.
-        if self._node.helper.pulls_instantly(spec):
+        if self._node.helper.is_image_pull_instant(spec):
             await self._begin_pull(pod, container.name, spec, reference)
             return self._pulled[container.image], None
-        return None, self._pull_or_wait(pod, container, spec, reference, background)
+        return None, self._start_pull_unless_backing_off(pod, container, spec, reference, background)
 
     def _is_host_program(self, image: str) -> bool:
         return self._node.runtime.name == PROCESS and is_host_program_image(image)
@@ -96,14 +96,14 @@ class ImagePuller:
 
     def _report_invalid_name(self, container: Container, reference: ObjectReference) -> None:
         image = quote(container.image)
-        why = f"couldn't parse image name {image}: {image_name_error(container.image)}"
+        why = f"couldn't parse image name {image}: {describe_invalid_image_name(container.image)}"
         message = f"Failed to apply default image tag {image}: {why}"
         if self._waiting.get(container.name) != ("InvalidImageName", message):
             self._node.record_warning(reference, events.FAILED_TO_INSPECT_IMAGE, message)
             self._node.record_warning(reference, events.FAILED, "Error: InvalidImageName")
         self._waiting[container.name] = "InvalidImageName", message
 
-    def _pull_or_wait(
+    def _start_pull_unless_backing_off(
         self,
         pod: Pod,
         container: Container,
@@ -154,7 +154,7 @@ class ImagePuller:
             took = duration_from_seconds(round(self._node.clock.now() - started, 3))
             self._pulled[spec.image] = image.id
             self._errors.pop(spec.image, None)
-            self._node.notify_changed()
+            self._node.notify_node_changed()
             self._node.record_event(
                 reference,
                 events.PULLED_IMAGE,
@@ -165,7 +165,7 @@ class ImagePuller:
             self._pulling.pop(spec.image, None)
 
 
-def image_name_error(image: str) -> str:
+def describe_invalid_image_name(image: str) -> str:
     """Returns the reason that an image name is invalid, worded as in github.com/distribution/reference."""
     if _IMAGE_ID_PATTERN.fullmatch(image):
         return f"invalid repository name ({image}), cannot specify 64-byte hexadecimal strings"

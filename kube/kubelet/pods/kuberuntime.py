@@ -80,7 +80,7 @@ class PodRuntime:
             self._own_stopper = ContainerStopper(self._node)
         return self._own_stopper
 
-    def discard_idle_starter_and_stopper(self) -> None:
+    def free_idle_start_stop_helpers(self) -> None:
         """Discards the pod's ContainerStarter and ContainerStopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
@@ -154,7 +154,9 @@ class PodRuntime:
     async def refresh_status(self) -> None:
         """Read the pod's status from the runtime, and report containers that have started."""
         status = await self._node.runtime.pod_status(self.pod.metadata.uid)
-        self.status = status = self._node.helper.complete_pod_status(self.pod, status, self.starter.hooked)
+        self.status = status = self._node.helper.add_kubelet_fields_to_status(
+            self.pod, status, self.starter.hooked
+        )
         if status.sandbox is not None:
             self._sandbox_id = status.sandbox.id
         if self.starter.under_way:

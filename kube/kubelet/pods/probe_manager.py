@@ -8,7 +8,7 @@ from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, RuntimeServiceError
 from kube.cri.simulated.behaviour import probes_may_fail_later
 from kube.kubelet import events
-from kube.kubelet.config import NeverFailingNodeConfig
+from kube.kubelet.config import AlwaysHealthyNodeConfig
 from kube.kubelet.container import all_containers, find_container_status, is_sidecar
 from kube.kubelet.containers.prober import ContainerProbes, ContainerProbeStatus, ProbeState, has_probes
 from kube.kubelet.host import BackgroundRunner
@@ -85,7 +85,7 @@ class ProbeManager:
         them makes simulations much faster.
         """
         return (
-            isinstance(self._node.config, NeverFailingNodeConfig)
+            isinstance(self._node.config, AlwaysHealthyNodeConfig)
             and not self._is_terminating
             and all(prober.good and prober.last for prober in probes.probers)
             and not probes_may_fail_later(self._node.script(pod))
@@ -101,7 +101,7 @@ class ProbeManager:
     def _has_probes(self, pod: Pod) -> bool:
         if any(map(has_probes, all_containers(pod.spec))):
             return True
-        annotations, implies = self._node.script(pod), self._node.probes.has_scripted_readiness
+        annotations, implies = self._node.script(pod), self._node.probes.has_simulated_readiness
         return bool(annotations) and any(implies(annotations, each.name) for each in pod.spec.containers)
 
     def _get_or_create_probes(
@@ -109,7 +109,7 @@ class ProbeManager:
     ) -> ContainerProbes | None:
         probes = self.probes.get(known.id)
         if probes is None:
-            implied = self._node.probes.has_scripted_readiness(self._node.script(pod), container.name)
+            implied = self._node.probes.has_simulated_readiness(self._node.script(pod), container.name)
             if not implied and not has_probes(container):
                 return None
             statuses = (*pod.status.container_statuses, *pod.status.init_container_statuses)
@@ -148,12 +148,12 @@ class ProbeManager:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
         except RuntimeServiceError as error:
             prober.schedule_next_probe(clock.now())
-            if self._is_result_relevant(prober):
+            if self._should_use_probe_result(prober):
                 self._record_unhealthy_event(
                     target, f"{kind} probe errored and resulted in unknown state: {error}"
                 )
         else:
-            if self._is_result_relevant(prober):
+            if self._should_use_probe_result(prober):
                 prober.record_result(success, clock.now())
                 if not success:
                     self._record_unhealthy_event(target, f"{kind} probe failed: {output}")
@@ -162,7 +162,7 @@ class ProbeManager:
             prober.running = False
         return False
 
-    def _is_result_relevant(self, prober: ProbeState) -> bool:
+    def _should_use_probe_result(self, prober: ProbeState) -> bool:
         """Returns whether the probe's result still matters. A result may arrive after the pod has begun terminating."""
         return not self._is_terminating or prober.kind == "Readiness"
 

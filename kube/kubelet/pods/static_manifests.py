@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kube.api.defaults import apply_defaults
 from kube.api.defaults.pod import default_pod_level_resources
 from kube.api.helpers.pods import CONFIG_SOURCE_ANNOTATION, MIRROR_POD_ANNOTATION, PENDING
-from kube.api.helpers.references import find_api_object_reference
+from kube.api.helpers.references import first_referenced_resource_type
 from kube.api.helpers.taints import NO_EXECUTE, add_toleration
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod, PodStatus, Toleration
@@ -36,7 +36,7 @@ def read_static_pod(content: bytes, path: str, node: str) -> Pod:
     pod = found[0]
     if not pod.metadata.name:
         raise ValueError("invalid pod: name is needed for the pod")
-    if resource := find_api_object_reference(pod):
+    if resource := first_referenced_resource_type(pod):
         raise ValueError(f"static pods may not reference {resource}")
     uid = pod.metadata.uid or sha256(f"{node}\0{path}\0".encode() + content).hexdigest()[:32]
     always = Toleration(operator="Exists", effect=NO_EXECUTE)

@@ -140,11 +140,11 @@ def _compute_pod_resources(
     limits = derive_missing_pod_limits(spec) | to_amounts(
         {} if spec.resources is None else spec.resources.limits
     )
-    return _intern_requirements(tuple(pod_requests(pod).items()), tuple(limits.items()))
+    return _cached_resource_requirements(tuple(pod_requests(pod).items()), tuple(limits.items()))
 
 
 @memoize(1024)
-def _intern_requirements(
+def _cached_resource_requirements(
     requests: tuple[tuple[str, int], ...], limits: tuple[tuple[str, int], ...]
 ) -> ResourceRequirements:
     """Builds the resource requirements. The result is cached so that identical pods share it."""

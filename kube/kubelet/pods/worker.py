@@ -164,7 +164,7 @@ class PodWorker:
             self.stage = PodWorkerLifecycleStage.TERMINATING
             return
         await self._write_status(status)
-        self._runtime.discard_idle_starter_and_stopper()
+        self._runtime.free_idle_start_stop_helpers()
         if self._runtime.wake_at is not None and not self._dirty:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
@@ -229,7 +229,7 @@ class PodWorker:
     async def _sync_terminated_pod(self) -> None:
         """Writes the final status after all containers have exited, and deletes the pod if deletion was requested."""
         uid = self.pod.metadata.uid
-        self._node.release_pod(uid)
+        self._node.release_pod_resources(uid)
         self._node.helper.on_pod_terminated(self.pod)
         for waiting in self._node.deferred_pod_uids():
             self._host.request_sync(waiting)
@@ -296,7 +296,7 @@ class PodWorker:
         """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
-            self._replace_pod_with_equal_watch_copy(pod)
+            self._reuse_watch_cache_pod_object(pod)
             return
         if _resource_version(pod) < _resource_version(old):
             return
@@ -330,7 +330,7 @@ class PodWorker:
         self.pod = pod
         self._runtime.pod = self.with_allocated_resources(pod)
 
-    def _replace_pod_with_equal_watch_copy(self, same: Pod) -> None:
+    def _reuse_watch_cache_pod_object(self, same: Pod) -> None:
         """Replaces the stored pod with the watch's copy of the same version. This saves memory, because the
         watch cache keeps its copy anyway.
         """

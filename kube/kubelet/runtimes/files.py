@@ -22,7 +22,7 @@ from kube.kubelet.volumes.manager import VolumeManager
 V = TypeVar("V", bound=VolumeManager)
 
 
-class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
+class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
     def __init__(self, node: NodeState, volumes: V) -> None:
         super().__init__(node.runtime, node.images, node.script)
         self._node = node
@@ -41,7 +41,7 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
     async def remove(self, pod: Pod) -> None:
         self._volumes.forget_pod(pod.metadata.uid)
 
-    async def _resolve_config(
+    async def _resolve_env_command_and_mounts(
         self,
         config: ContainerConfig,
         container: Container,

@@ -7,11 +7,11 @@ from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ReferencedObjectReader
-from kube.kubelet.runtimes.files import FileBackedRuntimeHelper
+from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.volumes.manager import HostProgramVolumeManager, InMemoryVolumeStorage
 
 
-class HostProcessRuntimeHelper(FileBackedRuntimeHelper[HostProgramVolumeManager]):
+class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeManager]):
     def __init__(
         self,
         programs: HostProgramRunner,
@@ -27,14 +27,14 @@ class HostProcessRuntimeHelper(FileBackedRuntimeHelper[HostProgramVolumeManager]
         )
         self._programs = programs
 
-    async def complete_container_config(
+    async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
-        config = await super().complete_container_config(config, container, pod, status)
+        config = await super().add_env_mounts_and_limits(config, container, pod, status)
         if self._programs.find_image_rule(container.image) is None:
             return config
         defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes also set HOSTNAME
-        config = await self._resolve_config(
+        config = await self._resolve_env_command_and_mounts(
             config, container, self._downward_api_inputs(pod, status), defaults=defaults, services={}
         )
         return symlink_renamed_file_mounts(config, self._programs.ensure_pod_dir(pod.metadata.uid))

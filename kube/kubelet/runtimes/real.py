@@ -35,12 +35,12 @@ from kube.kubelet.node.image_collection import ImageGCManager
 from kube.kubelet.node.log_rotation import LogRotator
 from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.runtimes.files import FileBackedRuntimeHelper
+from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
 from kube.kubelet.volumes.manager import OnDiskVolumeManager
 
 
-class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
+class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager]):
     def __init__(
         self,
         manager: ContainerManager,
@@ -68,7 +68,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
         starts unprotected. May also raise ResourceClaimError and VolumeError.
         """
         config, manager, runtime = self._build_sandbox_config(pod, attempt), self._manager, self._runtime
-        await manager.reject_if_devices_needed(pod)
+        await manager.reject_pod_if_it_needs_devices(pod)
         manager.prepare_pod(pod, config)
         await self._volumes.set_up_all_volumes(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
         sandbox_id = await runtime.run_pod_sandbox(config, await manager.get_runtime_handler(pod))
@@ -86,7 +86,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
             self._node.record_warning(events.pod_reference(pod), events.DNS_CONFIG_FORMING, warning)
         return config
 
-    def complete_pod_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+    def add_kubelet_fields_to_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         return self._manager.add_termination_messages(pod, status, hooked)
 
     async def resize_pod_containers(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
@@ -113,14 +113,16 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await pull_with_secrets(self._node, pod, spec)
 
-    async def complete_container_config(
+    async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         facts, services = (
             self._downward_api_inputs(pod, status),
             await self._manager.get_service_env_vars(pod),
         )
-        config = await self._resolve_config(config, container, facts, defaults={}, services=services)
+        config = await self._resolve_env_command_and_mounts(
+            config, container, facts, defaults={}, services=services
+        )
         for name, value in config.envs:
             if "\0" in value:  # runc would reject the value, and crun would truncate it
                 raise ValueError(

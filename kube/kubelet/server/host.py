@@ -7,16 +7,16 @@ from kube.cri.streaming import StreamingService
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.server.log_files import read_log_path
 from kube.kubelet.server.streams import KubeletServer, PodProvider
-from kube.kubelet.stats.host_pages import HostStatsHandler
+from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 
 
-class HostServer(KubeletServer):
+class RealNodeKubeletServer(KubeletServer):
     def __init__(
         self,
         node: NodeState,
         pods: PodProvider,
         streaming: StreamingService,
-        stats: HostStatsHandler,
+        stats: RealNodeStatsHandler,
         logs: Path,
     ) -> None:
         super().__init__(node, pods, streaming)

@@ -45,7 +45,7 @@ class PodProvider(Protocol):
 
 
 class KubeletServer:
-    """The kubelet server of a simulated node. ``HostServer`` adds log files and statistics for real nodes."""
+    """The kubelet server of a simulated node. ``RealNodeKubeletServer`` adds log files and statistics for real nodes."""
 
     def __init__(self, node: NodeState, pods: PodProvider, streaming: StreamingService) -> None:
         self._node = node

@@ -17,7 +17,11 @@ from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
-from kube.kubelet.simulated.pod_rules import PodRule, build_script_annotations, find_unscripted_containers
+from kube.kubelet.simulated.pod_rules import (
+    PodRule,
+    build_simulation_annotations,
+    find_containers_without_behaviour,
+)
 
 
 class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -60,8 +64,8 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     def script(self, pod: Pod) -> Mapping[str, str]:
         """Returns the annotations that control a pod's simulated containers."""
-        found = build_script_annotations(pod, self.pods, self.seed)
-        if self.strict and (refused := find_unscripted_containers(pod, self.pods)):
+        found = build_simulation_annotations(pod, self.pods, self.seed)
+        if self.strict and (refused := find_containers_without_behaviour(pod, self.pods)):
             return {**found, UNSCRIPTED: ",".join(each.name for each in refused)}
         return found
 

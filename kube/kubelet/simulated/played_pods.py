@@ -90,7 +90,7 @@ class KwokPodRuntime(SimulatedRuntime):
                 pod.metadata.uid,
                 pod.metadata.uid,
                 [
-                    (status, _behaviour_or_none(pod, container, status))
+                    (status, _container_behaviour_if_valid(pod, container, status))
                     for container, status in _started_containers(pod)
                 ],
                 now,
@@ -131,7 +131,7 @@ def _started_containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]
         state = None if status is None else status.state.running or status.state.terminated
         if status is None or state is None:
             continue
-        started, ended = _seconds_or_zero(state.started_at or since), status.state.terminated
+        started, ended = _unix_seconds_or_zero(state.started_at or since), status.state.terminated
         yield (
             container,
             ContainerStatus(
@@ -143,12 +143,12 @@ def _started_containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]
                 image=container.image,
                 image_ref=status.image_id,
                 started_at=started,
-                finished_at=0.0 if ended is None else _seconds_or_zero(ended.finished_at) or started,
+                finished_at=0.0 if ended is None else _unix_seconds_or_zero(ended.finished_at) or started,
             ),
         )
 
 
-def _seconds_or_zero(time: Time | None) -> float:
+def _unix_seconds_or_zero(time: Time | None) -> float:
     return 0.0 if time is None else to_seconds(time)
 
 
@@ -158,7 +158,7 @@ def _build_sandbox(pod: Pod) -> SimulatedPod:
     return SimulatedPod(status, PodSandboxConfig(name=metadata.name, uid=uid, namespace=metadata.namespace))
 
 
-def _behaviour_or_none(
+def _container_behaviour_if_valid(
     pod: Pod, container: Container, status: ContainerStatus
 ) -> ContainerRunBehaviour | None:
     """Returns the simulated behaviour that the pod's annotations define for the container, or None if an

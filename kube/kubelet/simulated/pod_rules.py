@@ -12,7 +12,13 @@ from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.programs.rules import image_name_variants
-from kube.cri.simulated.behaviour import KWOK_USAGE_PREFIX, POD_LEVEL_KEYS, PREFIX, SEED, container_has_script
+from kube.cri.simulated.behaviour import (
+    KWOK_USAGE_PREFIX,
+    POD_LEVEL_KEYS,
+    PREFIX,
+    SEED,
+    has_container_sim_annotations,
+)
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
@@ -81,11 +87,11 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """Returns whether the rule applies to this container of a matching pod. A rule that defines no
         behaviour still applies, and gives the container the default behaviour.
         """
-        if self.containers and not self.script.set_values_as_strings:
+        if self.containers and not self.script.specified_fields_as_strings:
             return container.name in self.containers
         return container.name in self.containers or not self.image or self._matches_image(container)
 
-    def iter_container_script_values(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
+    def iter_container_annotations(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
         """Yields (annotation key, container name, value) for each setting of the rule. Settings for all
         containers come last, with an empty container name.
         """
@@ -94,9 +100,9 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             if each.name in self.containers:
                 yield from (
                     (key, each.name, text)
-                    for key, text in self.containers[each.name].set_values_as_strings.items()
+                    for key, text in self.containers[each.name].specified_fields_as_strings.items()
                 )
-        for key, text in self.script.set_values_as_strings.items():
+        for key, text in self.script.specified_fields_as_strings.items():
             if not self.image or key in POD_LEVEL_KEYS:
                 yield key, "", text
             else:
@@ -116,18 +122,18 @@ def _owner_names(pod: Pod) -> Iterator[str]:
             yield f"CronJob/{run[1]}"
 
 
-def find_unscripted_containers(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
+def find_containers_without_behaviour(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
     """Returns the containers that have neither script annotations nor a matching rule."""
     own = [rule for rule in rules if rule.matches_pod(pod)]
     return [
         each
         for each in all_containers(pod.spec)
-        if not container_has_script(pod.metadata.annotations, each.name)
+        if not has_container_sim_annotations(pod.metadata.annotations, each.name)
         and not any(rule.applies_to_container(each) for rule in own)
     ]
 
 
-def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
+def build_simulation_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
     """Returns the pod's annotations plus the script annotations from matching rules. The pod's own
     annotations take precedence over rules, and earlier rules over later ones.
     """
@@ -143,7 +149,7 @@ def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | Non
     }
     for rule in rules:
         if rule.matches_pod(pod):
-            for key, container, text in rule.iter_container_script_values(pod):
+            for key, container, text in rule.iter_container_annotations(pod):
                 if key not in found:  # skip keys that are already set for the whole pod
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:

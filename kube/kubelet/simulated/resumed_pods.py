@@ -33,14 +33,14 @@ def resume_pod(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -
     containers = [
         (_build_container_config(pod, container, type_, script), run)
         for container, type_, status in containers_with_status(pod)
-        for run in _container_instances(metadata.uid, container, status)
+        for run in _current_and_previous_statuses(metadata.uid, container, status)
     ]
     ips = () if pod.spec.host_network or has_ended else normalize_ips(each.ip for each in pod.status.pod_ips)
     if not containers and not ips:
         return
     state = SandboxState.NOT_READY if has_ended else SandboxState.READY
     sandbox = PodSandboxStatus(
-        metadata.uid, metadata.uid, 0, state, _seconds_or_zero(pod.status.start_time), ips
+        metadata.uid, metadata.uid, 0, state, _unix_seconds_or_zero(pod.status.start_time), ips
     )
     names = tuple(each.name for each in all_containers(pod.spec))
     config = PodSandboxConfig(
@@ -80,7 +80,9 @@ def _build_container_config(
     )
 
 
-def _container_instances(uid: str, container: Container, status: ApiStatus) -> Iterator[ContainerStatus]:
+def _current_and_previous_statuses(
+    uid: str, container: Container, status: ApiStatus
+) -> Iterator[ContainerStatus]:
     """Yields the container's latest instance and the previous one. While a container waits to restart, its
     latest instance is in ``lastState``.
     """
@@ -103,11 +105,11 @@ def _to_runtime_status(
         name=container.name,
         attempt=attempt,
         state=ContainerState.RUNNING if ended is None else ContainerState.EXITED,
-        created_at=_seconds_or_zero(either.started_at),
+        created_at=_unix_seconds_or_zero(either.started_at),
         image=status.image,
         image_ref=status.image_id,
-        started_at=_seconds_or_zero(either.started_at),
-        finished_at=0.0 if ended is None else _seconds_or_zero(ended.finished_at),
+        started_at=_unix_seconds_or_zero(either.started_at),
+        finished_at=0.0 if ended is None else _unix_seconds_or_zero(ended.finished_at),
         exit_code=0 if ended is None else ended.exit_code,
         reason="" if ended is None else ended.reason,
         message="" if ended is None else ended.message,
@@ -115,5 +117,5 @@ def _to_runtime_status(
     )
 
 
-def _seconds_or_zero(time: Time | None) -> float:
+def _unix_seconds_or_zero(time: Time | None) -> float:
     return 0.0 if time is None else to_seconds(time)

@@ -12,7 +12,7 @@ from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStat
 _NANO: Final = 1e9
 
 
-def apply_declared_usage(
+def override_measured_usage(
     usage: Callable[[str], Mapping[str, float]],
     stats: PodSandboxStats,
     before: Mapping[str, CpuUsage],
@@ -22,12 +22,13 @@ def apply_declared_usage(
     name. ``before`` maps each container ID to its last CPU sample.
     """
     containers = [
-        _apply_container_usage(each, usage(each.name), before.get(each.id), now) for each in stats.containers
+        _override_container_usage(each, usage(each.name), before.get(each.id), now)
+        for each in stats.containers
     ]
     return replace(stats, containers=tuple(containers))
 
 
-def _apply_container_usage(
+def _override_container_usage(
     stats: ContainerStats, amounts: Mapping[str, float], before: CpuUsage | None, now: float
 ) -> ContainerStats:
     if "cpu" in amounts:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Pod
 from kube.base.metrics import Metrics
 from kube.cri.oci import cgroups
-from kube.cri.oci.stats import network_usage
+from kube.cri.oci.stats import read_network_usage
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
@@ -18,7 +18,7 @@ from kube.kubelet.stats.types import NodeStats, Summary
 from kube.kubelet.stats.usage import HostUsageCollector, NodeUsage
 
 
-class HostStatsHandler(StatsHandler):
+class RealNodeStatsHandler(StatsHandler):
     _collector_type = HostUsageCollector
 
     def __init__(
@@ -46,8 +46,10 @@ class HostStatsHandler(StatsHandler):
         node, now = self._node, self._node.clock.now()
         images = (await node.images.image_fs_info()).image_filesystems[:1]
         root, host = self._manager.root, self._manager.machine
-        network = build_network_stats(network_usage(host.root / "proc/1/net/dev", now))
-        stats = machine.node_stats(node.config.node_name, root, images[0] if images else None, network, now)
+        network = build_network_stats(read_network_usage(host.root / "proc/1/net/dev", now))
+        stats = machine.read_node_stats(
+            node.config.node_name, root, images[0] if images else None, network, now
+        )
         pods = f"{host.cgroup}/kubepods"
         return replace(
             stats,

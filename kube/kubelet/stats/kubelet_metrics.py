@@ -38,8 +38,13 @@ def render_kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:
             "container_state",
             [((state,), count) for state, count in states.items()],
         ),
-        ("desired_pods", "Pods that the node should run.", "static", _count_pods_by_source(pods)),
-        ("active_pods", "Pods that use resources of the node.", "static", _count_pods_by_source(active)),
+        ("desired_pods", "Pods that the node should run.", "static", _count_regular_and_static_pods(pods)),
+        (
+            "active_pods",
+            "Pods that use resources of the node.",
+            "static",
+            _count_regular_and_static_pods(active),
+        ),
     ):
         page.register_callback(f"kubelet_{name}", description, samples.copy, labels=(label,) if label else ())
     add_build_info(page)
@@ -77,7 +82,7 @@ def _container_states(pod: Pod) -> Iterator[str]:
             yield "exited"
 
 
-def _count_pods_by_source(pods: Iterable[Pod]) -> list[Sample]:
+def _count_regular_and_static_pods(pods: Iterable[Pod]) -> list[Sample]:
     """Returns the number of regular pods and of static pods as samples."""
     static = [is_mirror_pod(pod) for pod in pods]
     return [(("",), static.count(False)), (("true",), static.count(True))]

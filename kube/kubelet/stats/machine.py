@@ -54,7 +54,7 @@ def read_own_process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
     return CpuUsage(now, time.process_time_ns()), MemoryUsage(now, resident, rss_bytes=resident)
 
 
-def node_stats(
+def read_node_stats(
     name: str, root: Path, images: FilesystemUsage | None, network: NetworkStats | None, now: float
 ) -> NodeStats:
     """Returns the machine's statistics other than CPU and memory. ``root`` is the node's directory."""

@@ -24,7 +24,7 @@ METRICS_CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class StatsHandler:
-    """Serves the stats endpoints of a simulated node. ``HostStatsHandler`` serves them for a real node."""
+    """Serves the stats endpoints of a simulated node. ``RealNodeStatsHandler`` serves them for a real node."""
 
     _collector_type = UsageCollector
 

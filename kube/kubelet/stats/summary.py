@@ -131,10 +131,10 @@ def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
 def _usage_to_stats_struct(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
     if usage is None:
         return None
-    return kind(time_from_unix_seconds(usage.timestamp), **_select_values_for_struct(kind, usage))
+    return kind(time_from_unix_seconds(usage.timestamp), **_pick_fields_known_to_struct(kind, usage))
 
 
-def _select_values_for_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:
+def _pick_fields_known_to_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:
     """Returns the fields of ``measured`` that also exist in the struct type ``kind``. The remaining fields
     are reported only in the metrics endpoints.
     """
@@ -154,7 +154,7 @@ def build_network_stats(usage: NetworkUsage | None) -> NetworkStats | None:
         return None
     interfaces = usage.default_interface, *usage.interfaces
     default, *others = (
-        InterfaceStats(**_select_values_for_struct(InterfaceStats, each)) for each in interfaces
+        InterfaceStats(**_pick_fields_known_to_struct(InterfaceStats, each)) for each in interfaces
     )
     return NetworkStats(
         time=time_from_unix_seconds(usage.timestamp), interfaces=(default, *others), **asdict(default)

@@ -18,7 +18,7 @@ from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, PsiStats, Swa
 from kube.kubelet.container import find_container_status
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
-from kube.kubelet.stats.declared_usage import apply_declared_usage
+from kube.kubelet.stats.declared_usage import override_measured_usage
 
 U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
@@ -65,12 +65,14 @@ class UsageCollector:
         running = [(pod, found[pod.metadata.uid]) for pod in pods if pod.metadata.uid in found]
         if node.declared is not None and (of := node.declared.of) is not None:
             running = [
-                (pod, apply_declared_usage(partial(of, pod, node.node), each, self._declared, now))
+                (pod, override_measured_usage(partial(of, pod, node.node), each, self._declared, now))
                 for pod, each in running
             ]
             self._declared = {each.id: each.cpu for _, pod in running for each in pod.containers if each.cpu}
         usage = self._build_node_usage(
-            tuple((pod, self._add_rates_and_totals(stats, samples)) for pod, stats in running), now, samples
+            tuple((pod, self._add_cpu_rates_and_pod_totals(stats, samples)) for pod, stats in running),
+            now,
+            samples,
         )
         self._samples = samples
         return usage
@@ -97,7 +99,7 @@ class UsageCollector:
         self._simulated = CpuUsage(now, used, cores)
         return self._simulated
 
-    def _add_rates_and_totals(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
+    def _add_cpu_rates_and_pod_totals(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
         """Adds CPU rates, and pod totals if the runtime measured only the containers."""
         containers = [
             replace(each, cpu=self._add_cpu_rate(each.id, each.cpu, samples)) if each.cpu else each

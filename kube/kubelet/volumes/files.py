@@ -15,7 +15,7 @@ from kube.kubelet.volumes.atomic_writer import FileProjection, Files
 DEFAULT_MODE: Final = 0o644
 
 
-def build_files_for_items(
+def map_keys_to_volume_files(
     data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None
 ) -> Files:
     """The files for ``items``, or one for each key if ``items`` is empty. ``mode`` is the volume's defaultMode."""

@@ -261,7 +261,7 @@ class VolumeManager(ABC):
         ]
         try:
             for reference, found in seen:
-                _require_source_object_and_keys(reference, found)
+                _raise_if_object_or_key_missing(reference, found)
             files, expires = await self._projections.build_files(volume, facts)
         finally:
             for (
@@ -396,7 +396,7 @@ class OnDiskVolumeManager(VolumeManager):
             shutil.rmtree(self._pod_directory(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
 
 
-def _require_source_object_and_keys(
+def _raise_if_object_or_key_missing(
     reference: references.RequiredObjectReference, found: references.Referable | None
 ) -> None:
     if found is None and not reference.optional:

@@ -17,7 +17,7 @@ from kube.proxy.nftables.service_rules import (
     SERVICE_IPS,
     SERVICE_NODE_PORTS,
     Element,
-    ServiceRules,
+    ServicePortNftablesRules,
     build_service_rules,
 )
 from kube.proxy.service_port import IPV6, ServicePortName
@@ -25,7 +25,7 @@ from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 
 STALE_CHAIN_DELETE_DELAY: Final = 1.0
-_NO_SERVICE_RULES: Final = ServiceRules()
+_NO_SERVICE_RULES: Final = ServicePortNftablesRules()
 _EMPTY_CHAIN: Final = Chain()
 
 
@@ -38,7 +38,7 @@ class Ruleset:
         self.settings = settings
         self.table = _build_base_table(settings)
         self.servers: dict[ServicePortName, VirtualServer] = {}
-        self._rules: dict[ServicePortName, ServiceRules] = {}
+        self._rules: dict[ServicePortName, ServicePortNftablesRules] = {}
         self._requested_verdicts: dict[Element, dict[ServicePortName, str]] = {}
         """Maps each nftables map element to the verdict that each Service port requests for it. If several
         Service ports claim the same element, the one whose name sorts first wins.
@@ -73,7 +73,7 @@ class Ruleset:
                 del sets[each]
             sets |= new.sets
             for element in {**old.elements, **new.elements}:
-                verdict = self._record_and_pick_verdict(element, name, new.elements.get(element))
+                verdict = self._update_map_element_verdict(element, name, new.elements.get(element))
                 shared, key = element
                 if shared not in elements:
                     elements[shared] = dict(sets[shared].elements)
@@ -84,7 +84,7 @@ class Ruleset:
         sets |= {name: NftablesSet(sets[name].type, content) for name, content in elements.items()}
         self.table = Table(sets, chains)
 
-    def _record_and_pick_verdict(
+    def _update_map_element_verdict(
         self, element: Element, name: ServicePortName, verdict: str | None
     ) -> str | None:
         """Records the verdict that the Service port ``name`` wants for an nftables map element. None removes

@@ -31,7 +31,7 @@ Element = tuple[str, str]
 """The name of a shared set or map, and a key in it."""
 
 
-class ServiceRules(msgspec.Struct, frozen=True):
+class ServicePortNftablesRules(msgspec.Struct, frozen=True):
     chains: dict[str, Chain] = {}
     sets: dict[str, NftablesSet] = {}
     """The sets that belong to this virtual server only."""
@@ -52,7 +52,7 @@ class _ChainNames(NamedTuple):
 
 def build_service_rules(
     name: ServicePortName, server: VirtualServer, settings: ProxierSettings
-) -> ServiceRules:
+) -> ServicePortNftablesRules:
     port, protocol = server.port, server.port.protocol.lower()
     base = f"{name.namespace}/{name.service}/{protocol}/{name.port}"
     names = _ChainNames(*(f"{kind}-{base}" for kind in _ChainNames._fields))
@@ -92,7 +92,7 @@ def build_service_rules(
         chains[names.external] = _build_external_chain_rules(names, server, settings)
     if port.load_balancer_ips and port.source_ranges:
         chains[names.firewall] = (_firewall_rule(server, settings), external)
-    return ServiceRules({chain: Chain(rules) for chain, rules in chains.items()}, sets, elements)
+    return ServicePortNftablesRules({chain: Chain(rules) for chain, rules in chains.items()}, sets, elements)
 
 
 def _affinity_set_name(base: str, endpoint: Address, seconds: int) -> str:

@@ -36,7 +36,7 @@ class ParsedAffinityTerm(Struct, frozen=True):
     weight: int = 0
 
 
-class PodTerms(Struct, frozen=True):
+class PodAffinityTerms(Struct, frozen=True):
     """The terms of one pod: required affinity, required anti-affinity, and both kinds of preferences."""
 
     key: Key
@@ -109,8 +109,8 @@ class AffinityTermIndex:
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]]) -> None:
         """``watch_namespaces`` is called when the first term with a namespace selector is seen."""
-        self._parsed: LruCache[Key, PodTerms] = LruCache(_CACHE_SIZE, 4 << 20)
-        self._last: tuple[Affinity, str, PodTerms] | None = None
+        self._parsed: LruCache[Key, PodAffinityTerms] = LruCache(_CACHE_SIZE, 4 << 20)
+        self._last: tuple[Affinity, str, PodAffinityTerms] | None = None
         """Caches the last result, because pods from the same template share their affinity and often arrive
         consecutively.
         """
@@ -122,7 +122,7 @@ class AffinityTermIndex:
         self._namespaces: Lister[Namespace] | None = None
         self._watch_namespaces = watch_namespaces
 
-    def get_pod_terms(self, pod: Pod) -> PodTerms | None:
+    def get_pod_terms(self, pod: Pod) -> PodAffinityTerms | None:
         """Returns the pod's parsed terms, or None if it has no terms."""
         affinity = pod.spec.affinity
         if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
@@ -135,7 +135,7 @@ class AffinityTermIndex:
         self._last = affinity, namespace, terms
         return terms
 
-    def _get_or_parse_terms(self, affinity: Affinity, namespace: str) -> PodTerms:
+    def _get_or_parse_terms(self, affinity: Affinity, namespace: str) -> PodAffinityTerms:
         key = (namespace, msgspec.msgpack.encode((affinity.pod_affinity, affinity.pod_anti_affinity)))
         terms = self._parsed.get(key)
         if terms is not None:
@@ -146,7 +146,7 @@ class AffinityTermIndex:
         forbidden, disliked = _parse_affinity(affinity.pod_anti_affinity, namespace, -1, errors)
         every = (*required, *forbidden, *preferred, *disliked)
         means_own = any(each.means_own_namespace for each in every)
-        terms = PodTerms(
+        terms = PodAffinityTerms(
             key if means_own else ("", key[1]), required, forbidden, preferred + disliked, ", ".join(errors)
         )
         self._parsed[key] = terms
@@ -176,7 +176,7 @@ class AffinityTermIndex:
         metadata = pod.metadata
         return term.selector.matches(metadata.labels) and self.matches_namespace(term, metadata.namespace)
 
-    def all_match_pod(self, terms: Iterable[ParsedAffinityTerm], pod: Pod) -> bool:
+    def all_terms_match_pod(self, terms: Iterable[ParsedAffinityTerm], pod: Pod) -> bool:
         for term in terms:  # noqa: SIM110  # all() takes twice as long
             if not self.matches_pod(term, pod):
                 return False
@@ -196,7 +196,7 @@ class AffinityTermIndex:
         rows = self._rows.get(terms.key)
         if rows is None:
             rows = self._rows[terms.key] = {}
-            for placed, label in _terms_with_index_labels(terms, rows):
+            for placed, label in _iter_term_and_label_pairs(terms, rows):
                 self.by_label.setdefault(label, {})[placed.name] = placed
         number = rows.get(row, 0) + sign
         if number:
@@ -205,7 +205,7 @@ class AffinityTermIndex:
         del rows[row]
         if not rows:
             del self._rows[terms.key]
-            for placed, label in _terms_with_index_labels(terms, rows):
+            for placed, label in _iter_term_and_label_pairs(terms, rows):
                 del self.by_label[label][placed.name]
                 if not self.by_label[label]:
                     del self.by_label[label]
@@ -222,13 +222,13 @@ class AffinityTermIndex:
             if self.matches_pod(placed.term, pod)
         ]
 
-    def term_pod_counts_on_node(self, row: int) -> dict[Key, int]:
+    def count_pods_per_term_set_on_node(self, row: int) -> dict[Key, int]:
         """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
-def _terms_with_index_labels(
-    terms: PodTerms, rows: Mapping[int, int]
+def _iter_term_and_label_pairs(
+    terms: PodAffinityTerms, rows: Mapping[int, int]
 ) -> Iterator[tuple[AssignedPodAffinityTerm, tuple[str, str] | None]]:
     """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))

@@ -138,7 +138,7 @@ class Cache:
         ):
             return known.facts
         facts = self.facts.get_scheduling_properties(pod)
-        return known.facts if facts.has_same_node_usage(known.facts) else facts
+        return known.facts if facts.has_same_requests_and_host_ports(known.facts) else facts
 
     def remove_pod(self, uid: str) -> None:
         """Removes a deleted or terminated pod. Unknown pods are ignored."""

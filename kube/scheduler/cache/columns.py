@@ -23,9 +23,9 @@ from kube.scheduler.cache.affinity_terms import AffinityTermIndex
 from kube.scheduler.cache.images import NodeImageIndex
 from kube.scheduler.cache.labels import LabelColumns
 from kube.scheduler.cache.pod_facts import PodSchedulingProperties, to_scheduler_units
-from kube.scheduler.cache.pod_groups import PodGroupCountIndex, is_same_group
+from kube.scheduler.cache.pod_groups import PodCountsByLabels, has_same_labels_and_deletion_time
 from kube.scheduler.cache.ports import PortColumns
-from kube.scheduler.cache.resource_columns import AmountsByNode, ResourceColumns, to_fast_read_view
+from kube.scheduler.cache.resource_columns import AmountsByNode, ResourceColumns, to_memoryview
 from kube.scheduler.cache.taints import NodeTaintSetTable
 
 Ints = npt.NDArray[np.int64]
@@ -93,7 +93,7 @@ class NodeColumns:
         self.ports = PortColumns()
         self.images = NodeImageIndex()
         self.affinity = affinity
-        self._groups: PodGroupCountIndex | None = None
+        self._groups: PodCountsByLabels | None = None
         self._volumes: pod_volumes.PodVolumeUsageIndex | None = None
         self.exact = True
         self.structure = 0
@@ -110,7 +110,7 @@ class NodeColumns:
     # Change log, used to update cached results incrementally
 
     @property
-    def log_position(self) -> int:
+    def change_log_position(self) -> int:
         return self._log_base + len(self.log)
 
     def changes_since_log_position(self, position: int) -> list[Change] | None:
@@ -122,7 +122,7 @@ class NodeColumns:
         """Clears the change log so that the pods in it can be garbage collected. Readers that have not read
         the whole log will recompute everything.
         """
-        self._log_base, self.log = self.log_position, []
+        self._log_base, self.log = self.change_log_position, []
 
     @contextmanager
     def suppress_change_log(self) -> Iterator[None]:
@@ -140,7 +140,7 @@ class NodeColumns:
         """Replaces a pod whose status or labels changed but whose resource requests did not."""
         self.pods[row][new.metadata.uid] = new
         self.versions[row] += 1
-        if not is_same_group(old, new):
+        if not has_same_labels_and_deletion_time(old, new):
             for pod, sign in ((old, -1), (new, 1)):
                 if self._groups is not None:
                     self._groups.add_or_remove_pod(row, pod, sign)
@@ -271,17 +271,17 @@ class NodeColumns:
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:
-            found += self.resources.live_allocatable_and_requested(name)
+            found += self.resources.allocatable_and_requested_views(name)
         others = self.non_zero_cpu, self.non_zero_memory, self.pod_count, self.allowed_pods
-        return found + [to_fast_read_view(column) for column in others]
+        return found + [to_memoryview(column) for column in others]
 
     # Pods
 
     @property
-    def groups(self) -> PodGroupCountIndex:
+    def groups(self) -> PodCountsByLabels:
         """The pods grouped by labels. The index is built on first access and then kept up to date."""
         if self._groups is None:
-            self._groups = PodGroupCountIndex()
+            self._groups = PodCountsByLabels()
             for row, pods in enumerate(self.pods):
                 for pod in pods.values():
                     self._groups.add_or_remove_pod(row, pod, 1)

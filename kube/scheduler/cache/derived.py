@@ -25,7 +25,7 @@ class FloatResourceColumns:
         self.used: list[Floats] = []
         self.lacking = False
 
-    def refresh_from_columns(
+    def refresh_from_integer_arrays(
         self, columns: NodeColumns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
         """Updates the float arrays from ``sources``, which has an (allocatable, used) pair of integer arrays
@@ -36,7 +36,7 @@ class FloatResourceColumns:
             if self._structure == columns.structure
             else None
         )
-        self._position, self._structure = columns.log_position, columns.structure
+        self._position, self._structure = columns.change_log_position, columns.structure
         if changes is None or len(changes) > _MAX_INCREMENTAL_ROWS:
             size = columns.size
             valid = columns.valid[:size]

@@ -65,7 +65,7 @@ class LabelColumns:
         """Returns the labels of the node at index ``row``. This is slow, because it scans every label key."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
-    def labels_from_columns(self, row: int) -> dict[str, str | None]:
+    def read_node_labels_from_arrays(self, row: int) -> dict[str, str | None]:
         """Returns a node's labels as stored in the NumPy columns. A consistency check compares them with
         ``labels_on_node``.
         """

@@ -22,7 +22,7 @@ class PodGroup(Struct):
     rows: dict[int, int] = field(default_factory=dict)
 
 
-def is_same_group(old: Pod, new: Pod) -> bool:
+def has_same_labels_and_deletion_time(old: Pod, new: Pod) -> bool:
     """Whether the new version of a pod belongs to the same group."""
     before, after = old.metadata, new.metadata
     return before.labels == after.labels and before.deletion_timestamp == after.deletion_timestamp
@@ -32,7 +32,7 @@ def _group_key(pod: Pod) -> Any:
     return frozenset(pod.metadata.labels.items()), pod.metadata.deletion_timestamp is None
 
 
-class PodGroupCountIndex:
+class PodCountsByLabels:
     def __init__(self) -> None:
         self.namespaces: dict[str, dict[Any, PodGroup]] = {}
 

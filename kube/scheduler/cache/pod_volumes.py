@@ -38,7 +38,7 @@ class PodVolumeUsageIndex:
     def nodes_using_pvc(self, claim: str) -> Iterable[int]:
         return self._users.get(claim, _NO_NODES)
 
-    def track_changed_nodes(self) -> set[int]:
+    def subscribe_to_changed_nodes(self) -> set[int]:
         """Returns a set of node indexes that this object keeps adding to. A node is added whenever one of its
         pods with storage changes. Initially, the set holds all nodes that have such pods.
         """

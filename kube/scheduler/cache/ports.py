@@ -46,7 +46,7 @@ class PortColumns:
     def total_count_by_host_port(self) -> dict[HostPort, int]:
         return dict(self._totals)
 
-    def conflicting_columns(self, port: HostPort) -> list[Counts]:
+    def conflicting_port_counts_by_node(self, port: HostPort) -> list[Counts]:
         """Returns an array of per-node pod counts for each host port that conflicts with ``port``. ``port``
         is free on a node only if all these counts are 0.
         """

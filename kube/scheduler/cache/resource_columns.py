@@ -32,7 +32,7 @@ class _SparseColumn(dict[int, int]):
         return 0
 
 
-def to_fast_read_view(column: Ints) -> memoryview:
+def to_memoryview(column: Ints) -> memoryview:
     """Returns a view of the column that reads single values more than twice as fast as the array."""
     return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
 
@@ -100,7 +100,7 @@ class ResourceColumns:
 
     def ensure_dense_columns(self, name: str) -> bool:
         """Converts a resource to dense columns, and returns whether it was sparse before. The conversion
-        invalidates earlier results of ``live_allocatable_and_requested``.
+        invalidates earlier results of ``allocatable_and_requested_views``.
         """
         if name in self.common:
             return False
@@ -110,14 +110,14 @@ class ResourceColumns:
 
     def drop_unused_resources(self, names: Iterable[str]) -> None:
         """Drops each named resource that no node has any more. This invalidates the views that
-        ``live_allocatable_and_requested`` returned for it.
+        ``allocatable_and_requested_views`` returned for it.
         """
         for name in names:
             pair = self._rare.get(name)
             if pair is not None and not any(pair):
                 del self._rare[name]
 
-    def live_allocatable_and_requested(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
+    def allocatable_and_requested_views(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
         """Returns live views of a resource's allocatable and requested amounts. The views become invalid if
         the arrays grow, if the resource's storage changes from sparse to dense, or if the resource is
         dropped.
@@ -126,7 +126,7 @@ class ResourceColumns:
         return (
             self._get_or_create_sparse_columns(name)
             if pair is None
-            else (to_fast_read_view(pair[0]), to_fast_read_view(pair[1]))
+            else (to_memoryview(pair[0]), to_memoryview(pair[1]))
         )
 
     def amounts_for_nodes(self, name: str, rows: slice | Ints) -> tuple[Ints, Ints]:

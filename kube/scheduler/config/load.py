@@ -69,7 +69,7 @@ class SchedulerConfiguration(Struct, frozen=True):
         ]
         return json.encode({"componentconfig": replace(self.written, extenders=tuple(extenders))})
 
-    def to_actor_kwargs(self) -> dict[str, Any]:
+    def to_scheduler_kwargs(self) -> dict[str, Any]:
         """Returns the keyword arguments for ``SchedulerActor``."""
         return {
             "profiles": self.profiles,

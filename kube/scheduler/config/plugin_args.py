@@ -133,7 +133,7 @@ class _NodeResourcesFitConfig(Struct, frozen=True, rename="camel"):
         elif ratio is None:
             field.required(f"must be specified when type is {_REQUESTED_TO_CAPACITY_RATIO}")
         else:
-            _validate_shape(ratio.shape, field.child("shape"))
+            _validate_utilization_shape(ratio.shape, field.child("shape"))
 
     def args(self) -> NodeResourcesFitArgs:
         strategy = self.scoring_strategy
@@ -209,7 +209,7 @@ class _DynamicResourcesConfig(Struct, frozen=True, rename="camel"):
             ("filterTimeout", self.filter_timeout, 0, "must be zero or positive"),
             ("bindingTimeout", self.binding_timeout, 1, "must be at least 1 second"),
         ):
-            seconds = check_duration(text, field.child(name))
+            seconds = parse_duration_or_report_error(text, field.child(name))
             if seconds is not None and seconds < least:
                 field.child(name).report_invalid(text, detail)
 
@@ -236,7 +236,7 @@ in seconds.
 """
 
 
-def check_duration(text: Duration, field: Field) -> float | None:
+def parse_duration_or_report_error(text: Duration, field: Field) -> float | None:
     """Returns the duration in seconds, or reports an error to ``field`` and returns None."""
     try:
         return duration_seconds(text)
@@ -250,7 +250,7 @@ def _apply_default_weights(resources: tuple[ResourceSpec, ...]) -> tuple[Resourc
     return tuple(each if each.weight else replace(each, weight=1) for each in resources) or DEFAULT_RESOURCES
 
 
-def _validate_shape(shape: tuple[UtilizationShapePoint, ...], field: Field) -> None:
+def _validate_utilization_shape(shape: tuple[UtilizationShapePoint, ...], field: Field) -> None:
     if not shape:
         field.required("at least one point must be specified")
     for (at, point), before in zip(list(field.iter_items(shape))[1:], shape, strict=False):

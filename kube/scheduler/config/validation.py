@@ -11,7 +11,7 @@ from msgspec.structs import fields
 from kube.api.helpers.resource_names import is_extended_resource_name
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.scheduler.config.plugin_args import check_duration
+from kube.scheduler.config.plugin_args import parse_duration_or_report_error
 from kube.scheduler.config.types import (
     VERSION,
     ClientConnection,
@@ -56,7 +56,7 @@ def _validate_election(election: LeaderElectionConfig, field: Field) -> None:
     if not election.leader_elect:
         return
     seconds = {
-        name: check_duration(text, field.child(name))
+        name: parse_duration_or_report_error(text, field.child(name))
         for name, text in (
             ("leaseDuration", election.lease_duration),
             ("renewDeadline", election.renew_deadline),
@@ -132,7 +132,7 @@ def _validate_extenders(extenders: tuple[Extender, ...], field: Field) -> None:
     for at, extender in field.iter_items(extenders):
         if extender.prioritize_verb and extender.weight <= 0:
             at.child("weight").report_invalid(extender.weight, "must have a positive weight applied to it")
-        check_duration(extender.http_timeout, at.child("httpTimeout"))
+        parse_duration_or_report_error(extender.http_timeout, at.child("httpTimeout"))
         for resource_at, resource in at.child("managedResources").iter_items(extender.managed_resources):
             name = resource_at.child("name")
             if complaints := names.check_label_key(resource.name):

@@ -46,27 +46,27 @@ class AllocatedDevices:
             self._written[uid] = allocation
             self._update_device_usage(allocation, 1)
 
-    def add_in_flight(self, uid: str, allocation: AllocationResult, group: str = "") -> None:
+    def add_in_flight_allocation(self, uid: str, allocation: AllocationResult, group: str = "") -> None:
         self._decided[uid] = _InFlightAllocation(allocation, group)
         self._update_device_usage(allocation, 1)
 
-    def get_in_flight(self, uid: str) -> AllocationResult | None:
+    def get_in_flight_allocation(self, uid: str) -> AllocationResult | None:
         """Returns the allocation that the scheduler has chosen for a claim but that the informer cache does
         not show yet, if any.
         """
         found = self._decided.get(uid)
         return None if found is None else found.allocation
 
-    def can_share_in_flight(self, uid: str, group: str | None) -> bool:
+    def is_in_flight_for_same_pod_group(self, uid: str, group: str | None) -> bool:
         """Returns whether the in-flight allocation was made for a pod of the same PodGroup."""
         return bool(group) and self._decided[uid].group == group
 
     def retain_in_flight_allocation(self, uid: str) -> None:
-        """Adds a reference to an in-flight allocation, which the pod must later drop with ``release_in_flight``."""
+        """Adds a reference to an in-flight allocation, which the pod must later drop with ``release_in_flight_allocation``."""
         if uid in self._decided:
             self._decided[uid].holders += 1
 
-    def release_in_flight(self, uid: str) -> None:
+    def release_in_flight_allocation(self, uid: str) -> None:
         """Drops a reference to an in-flight allocation that was written or abandoned."""
         found = self._decided.get(uid)
         if found is not None:

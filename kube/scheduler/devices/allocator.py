@@ -164,9 +164,9 @@ class _AllocationSearch:
                     continue
             self._enforce_search_step_limit()
             rest = partial(self._allocate_exact_count, claim, number, request, missing - 1, position + 1)
-            if not self._choice.is_already_chosen(claim, request, device.id) and self._try_device(
-                claim, request, device, rest
-            ):
+            if not self._choice.is_already_chosen(
+                claim, request, device.id
+            ) and self._reserve_device_and_continue_search(claim, request, device, rest):
                 return True
         return False
 
@@ -195,9 +195,9 @@ class _AllocationSearch:
         is_in_use = self._is_owned_by_other_claim(request, first.id) or self._choice.is_already_chosen(
             claim, request, first.id
         )
-        return not (is_in_use or self._is_tainted(first, request)) and self._try_device(
-            claim, request, first, rest
-        )
+        return not (
+            is_in_use or self._is_tainted(first, request)
+        ) and self._reserve_device_and_continue_search(claim, request, first, rest)
 
     def _all_matching_devices(self, claim: int, request: ResolvedRequest) -> list[PooledDevice]:
         for pool in self._inventory.pools:
@@ -227,7 +227,7 @@ class _AllocationSearch:
             not self._is_owned_by_other_claim(request, pooled.id)
             and self._matches_selectors(claim, request, pooled)
             and not self._is_tainted(pooled, request)
-            and self._choice.compute_capacity_share(request, pooled, alone=True) is not None
+            and self._choice.compute_device_capacity_to_consume(request, pooled, alone=True) is not None
             and self._choice.has_free_counters(pooled)
         )
 
@@ -253,7 +253,7 @@ class _AllocationSearch:
 
     # Backtracking
 
-    def _try_device(
+    def _reserve_device_and_continue_search(
         self, claim: int, request: ResolvedRequest, device: PooledDevice, go_on: Callable[[], bool]
     ) -> bool:
         """Reserves the device and continues the search with ``go_on``. Releases the device if the rest of the

@@ -20,7 +20,7 @@ from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
 from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.choice import ChosenDevice
 from kube.scheduler.devices.inventory import CandidateDevices, DeviceId, NodeDeviceInventory
-from kube.scheduler.devices.inventory_numbers import NodeInventoryIdCache, pad_column
+from kube.scheduler.devices.inventory_numbers import NodeInventoryIdCache, pad_array_with_zeros
 from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
@@ -55,7 +55,7 @@ class SharedDeviceAllocationResult(Struct, eq=False):
         for device in changed:
             positions = self.inventory.find_affected_device_indexes(device)
             for each in self.candidates.values():
-                each.reset_cached_flags(positions)
+                each.mark_devices_unchecked(positions)
 
 
 class NodeAllocationResults(Struct, eq=False):
@@ -78,7 +78,7 @@ class NodeAllocationResults(Struct, eq=False):
     def has_first_available_requests(self) -> bool:
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
-    def first_available_score(self, row: int) -> int:
+    def score_node_by_subrequest_order(self, row: int) -> int:
         """Returns a node's score, which is higher if the node can satisfy earlier entries of the
         ``firstAvailable`` lists.
         """
@@ -126,9 +126,11 @@ class AllocationCache:
         known.positions = pools.node_change_log.position, allocated.changes.position
         if known.positions == (nodes, devices):
             return
-        known.states = pad_column(known.states, self._columns.size)
+        known.states = pad_array_with_zeros(known.states, self._columns.size)
         changed, shared = {""}, list[DeviceId]()
-        if pools.node_change_log.is_complete_since(nodes) and allocated.changes.is_complete_since(devices):
+        if pools.node_change_log.has_all_changes_since(nodes) and allocated.changes.has_all_changes_since(
+            devices
+        ):
             changed = set(pools.node_change_log.keys_changed_since(nodes))
             for device in allocated.changes.keys_changed_since(devices):
                 home = pools.only_node_with_access(device[:2])

@@ -75,7 +75,7 @@ class ResourceClaimBinder:
                 raise AllocationError(f"claim {name} got {how} elsewhere in the meantime")
         raise AssertionError("the last try returns or raises")
 
-    async def create_extended_claim(
+    async def create_extended_resource_claim(
         self, claim: ResourceClaim, pod: Pod, mappings: Sequence[ContainerExtendedResourceRequest]
     ) -> ResourceClaim:
         """Creates the ResourceClaim for a pod's extended resources, and records it in the pod's status for

@@ -25,7 +25,7 @@ class ChangeLog(Generic[K]):
         if len(self._last) > MAX_ENTRIES:
             self._forgotten = self._last.pop(next(iter(self._last)))
 
-    def is_complete_since(self, position: int) -> bool:
+    def has_all_changes_since(self, position: int) -> bool:
         """Returns whether the log still has every change after ``position``."""
         return self._forgotten <= position
 

@@ -58,7 +58,7 @@ class PartialAllocation:
         Raises AllocationError.
         """
         device = pooled.device
-        share = self.compute_capacity_share(request, pooled)
+        share = self.compute_device_capacity_to_consume(request, pooled)
         if share is None:
             return False
         is_shared = bool(device.allow_multiple_allocations)
@@ -84,7 +84,7 @@ class PartialAllocation:
         for constraint in self.constraints_for_request(claim, chosen.request):
             constraint.remove_last_device()
 
-    def compute_capacity_share(
+    def compute_device_capacity_to_consume(
         self, request: ResolvedRequest, pooled: PooledDevice, *, alone: bool = False
     ) -> dict[str, Quantity] | None:
         """Returns the capacity that the request consumes, or None if too little is left. If ``alone`` is

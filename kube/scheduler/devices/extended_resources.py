@@ -80,7 +80,7 @@ def build_device_requests(
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []
     for resource, device_class in sorted(classes.items()):
-        lasting, brief = _container_request_counts(pod, resource)
+        lasting, brief = _long_running_and_init_requests(pod, resource)
         counts = {_device_request_name(at, container, resource): count for at, container, count in lasting}
         used = [(container, _device_request_name(at, container, resource)) for at, container, _ in lasting]
         beyond: list[tuple[int, str]] = []
@@ -115,7 +115,7 @@ _Amounts = list[tuple[int, Container, int]]
 """A list of (container index, container, requested count)."""
 
 
-def _container_request_counts(pod: Pod, resource: str) -> tuple[_Amounts, _Amounts]:
+def _long_running_and_init_requests(pod: Pod, resource: str) -> tuple[_Amounts, _Amounts]:
     """Returns the requests of the long-running containers, and of the non-sidecar init containers."""
     lasting: _Amounts = []
     brief: _Amounts = []

@@ -107,7 +107,7 @@ class CandidateDevices:
         self.certain = bytearray(devices)
         """A flag per device that is 1 if the device is a confirmed candidate."""
 
-    def reset_cached_flags(self, positions: range) -> None:
+    def mark_devices_unchecked(self, positions: range) -> None:
         """Marks the devices at these positions as not checked yet."""
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)

@@ -28,10 +28,10 @@ class NodeInventoryIdCache:
         """
         columns, log = self._columns, self._pools.node_change_log
         changed = (
-            set(log.keys_changed_since(self._position)) if log.is_complete_since(self._position) else {""}
+            set(log.keys_changed_since(self._position)) if log.has_all_changes_since(self._position) else {""}
         )
         self._position = log.position
-        self._numbers = pad_column(self._numbers, columns.size)
+        self._numbers = pad_array_with_zeros(self._numbers, columns.size)
         for name in columns.row_of if "" in changed else changed:
             row = columns.row_of.get(name)
             node = None if row is None else columns.nodes[row]
@@ -40,7 +40,7 @@ class NodeInventoryIdCache:
         return self._numbers
 
 
-def pad_column(column: NDArray[S], size: int) -> NDArray[S]:
+def pad_array_with_zeros(column: NDArray[S], size: int) -> NDArray[S]:
     """Returns the array, padded with zeros to at least ``size`` elements."""
     missing = size - len(column)
     return np.concatenate([column, np.zeros(missing, column.dtype)]) if missing > 0 else column

@@ -77,7 +77,7 @@ class AllocationPlanner:
         else:
             self._claims_by_pod_uid[owner] = new
 
-    def find_leftover_claim(self, pod: Pod) -> ResourceClaim | None:
+    def find_claim_from_earlier_attempt(self, pod: Pod) -> ResourceClaim | None:
         """Returns the pod's extended resource claim if an earlier attempt left it allocated."""
         claim = self._claims_by_pod_uid.get(pod.metadata.uid)
         return None if claim is None or claim.status.allocation is None else claim

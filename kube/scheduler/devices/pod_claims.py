@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from kube.api.helpers.device_claims import (
-    NoClaimError,
-    require_claim_owned_by_user,
+    ResourceClaimUnavailableError,
+    require_claim_owned_by_consumer,
     resolve_resource_claim_name,
 )
 from kube.api.types.core_v1 import Pod
@@ -17,22 +17,22 @@ class PodResourceClaimResolver:
         self._claims = claims
 
     def iter_claims(self, pod: Pod) -> Iterator[ResourceClaim]:
-        """Yields the pod's ResourceClaims. Raises NoClaimError if a claim is missing or being deleted."""
+        """Yields the pod's ResourceClaims. Raises ResourceClaimUnavailableError if a claim is missing or being deleted."""
         for each in pod.spec.resource_claims:
             name = resolve_resource_claim_name(pod, each)
             if name is None:
                 continue
             claim = self._claims.get(pod.metadata.namespace, name)
             if claim is None:
-                raise NoClaimError(f'resourceclaim.resource.k8s.io "{name}" not found')
+                raise ResourceClaimUnavailableError(f'resourceclaim.resource.k8s.io "{name}" not found')
             if claim.metadata.deletion_timestamp is not None:
-                raise NoClaimError(f'resourceclaim "{name}" is being deleted')
+                raise ResourceClaimUnavailableError(f'resourceclaim "{name}" is being deleted')
             if each.resource_claim_template_name is not None:
-                require_claim_owned_by_user(pod, claim)
+                require_claim_owned_by_consumer(pod, claim)
             yield claim
 
     @staticmethod
-    def can_unblock_only_pods_using_claim(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
+    def change_affects_only_claim_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
         """Returns whether the change matters only to the pods that use this claim. This is false if the
         change frees devices.
         """
@@ -42,8 +42,8 @@ class PodResourceClaimResolver:
         """Returns whether devices were freed, or one of the pod's own claims was created or changed status."""
         try:
             own = [each.metadata.uid for each in self.iter_claims(pod)]
-        except NoClaimError:
+        except ResourceClaimUnavailableError:
             return False
-        if not self.can_unblock_only_pods_using_claim(old, claim):
+        if not self.change_affects_only_claim_users(old, claim):
             return True
         return claim.metadata.uid in own and (old is None or old.status != claim.status)

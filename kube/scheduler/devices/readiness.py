@@ -109,7 +109,7 @@ class BindingConditionWaiter:
         return claim.metadata.uid in self._late
 
 
-def _true_device_conditions(
+def _device_conditions_with_status_true(
     claim: ResourceClaim, result: DeviceRequestAllocationResult
 ) -> dict[str, Condition]:
     for each in claim.status.devices:
@@ -124,7 +124,7 @@ def _allocation_results(claim: ResourceClaim) -> Sequence[DeviceRequestAllocatio
 
 def _binding_conditions_met(claim: ResourceClaim) -> bool:
     return all(
-        _true_device_conditions(claim, result).keys() >= set(result.binding_conditions)
+        _device_conditions_with_status_true(claim, result).keys() >= set(result.binding_conditions)
         for result in _allocation_results(claim)
         if result.binding_conditions
     )
@@ -133,7 +133,7 @@ def _binding_conditions_met(claim: ResourceClaim) -> bool:
 def binding_failure_message(claim: ResourceClaim) -> str:
     """Returns the reason that a device's binding failed, or an empty string."""
     for result in _allocation_results(claim):
-        found = _true_device_conditions(claim, result) if result.binding_conditions else {}
+        found = _device_conditions_with_status_true(claim, result) if result.binding_conditions else {}
         for name in result.binding_failure_conditions:
             if name in found:
                 why = f'reason={found[name].reason}, message="{found[name].message}"'

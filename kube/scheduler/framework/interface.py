@@ -52,11 +52,11 @@ class NodeInfo:
 
     def allocatable(self, resource: str) -> int:
         """Return the node's allocatable amount of a resource. CPU is in millicores."""
-        return self._columns.resources.live_allocatable_and_requested(resource)[0][self._row]
+        return self._columns.resources.allocatable_and_requested_views(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
         """Return the total that the node's pods request of a resource. CPU is in millicores."""
-        return self._columns.resources.live_allocatable_and_requested(resource)[1][self._row]
+        return self._columns.resources.allocatable_and_requested_views(resource)[1][self._row]
 
 
 class Plugin(Protocol):

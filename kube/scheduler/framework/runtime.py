@@ -191,7 +191,7 @@ class Framework:
                 narrowing.append(plugin.name)
                 names = result if names is None else names & result
                 if not names:
-                    return None, _no_candidates_status(narrowing), narrowing
+                    return None, _no_candidate_nodes_status(narrowing), narrowing
         state.skip_filter = frozenset(skipped)
         return names, answer, narrowing
 
@@ -296,7 +296,7 @@ def _to_vector_plugin(plugin: Any, method: str) -> VectorPlugin:
     return cast("VectorPlugin", plugin) if hasattr(plugin, method) else PerNodePluginAdapter(plugin)
 
 
-def _no_candidates_status(plugins: list[str]) -> Status:
+def _no_candidate_nodes_status(plugins: list[str]) -> Status:
     if len(plugins) == 1:
         return unresolvable(f"node(s) didn't satisfy plugin {plugins[0]}")
     names = " ".join(sorted(plugins))

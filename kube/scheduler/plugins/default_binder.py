@@ -42,7 +42,9 @@ class DefaultBinder:
             try:
                 await self._client.bind(binding)
             except ApiError as error:
-                is_unknown = is_unknown or _may_have_succeeded(error)  # an earlier request may still arrive
+                is_unknown = is_unknown or _bind_may_have_succeeded(
+                    error
+                )  # an earlier request may still arrive
                 if retries == len(_RETRY_DELAYS) or not _is_transient(error):
                     return Status(Code.UNKNOWN if is_unknown else Code.ERROR, (str(error),))
             else:
@@ -57,6 +59,6 @@ def _is_transient(error: ApiError) -> bool:
     return is_internal_error(error) or is_service_unavailable(error)
 
 
-def _may_have_succeeded(error: ApiError) -> bool:
+def _bind_may_have_succeeded(error: ApiError) -> bool:
     """Whether the API server may have bound the pod, or may still do so, although the request failed."""
     return error.code >= 500 and not (isinstance(error, ConnectionFailedError) and error.refused)

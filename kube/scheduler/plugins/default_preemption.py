@@ -33,7 +33,7 @@ from kube.scheduler.preemption.candidates import (
     split_by_pdb_violation,
 )
 from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionInput, GangPreemptionResult
-from kube.scheduler.preemption.units import PreemptionUnitFinder, select_victims_on_node
+from kube.scheduler.preemption.units import VictimGroupFinder, select_victims_on_node
 from kube.scheduler.trial import PreemptionDryRun
 
 POD_GROUP_INELIGIBLE_MESSAGE: Final = "not eligible due to workload aware preemption enabled"
@@ -130,7 +130,7 @@ class DefaultPreemption:
         )
 
     def post_filter_group(self, gang: GangPreemptionInput) -> tuple[GangPreemptionResult | None, Status]:
-        units = self._get_preemption_unit_finder(gang.cycle.cache)
+        units = self._get_victim_group_finder(gang.cycle.cache)
         assert units is not None
         room, status = GangPreemption(gang, units, self._budgets.list()).run()
         if status.reasons:
@@ -147,13 +147,13 @@ class DefaultPreemption:
         except LookupError:
             return None
 
-    def _get_preemption_unit_finder(self, cache: Cache) -> PreemptionUnitFinder | None:
+    def _get_victim_group_finder(self, cache: Cache) -> VictimGroupFinder | None:
         """Returns the object that finds which pods must be preempted together. Returns None if no pod has a
         PodGroup, so that pods are preempted individually.
         """
         if not self._handle.gangs or self._pod_group_lister is None:
             return None
-        return PreemptionUnitFinder(self._pod_group_lister, self._handle.gangs, cache)
+        return VictimGroupFinder(self._pod_group_lister, self._handle.gangs, cache)
 
     def _find_candidates(
         self, trial: "PreemptionDryRun", rejected: Diagnosis
@@ -213,7 +213,7 @@ class DefaultPreemption:
         Returns a rejection status if the pod being scheduled does not fit even after all lower-priority pods
         are removed.
         """
-        units = self._get_preemption_unit_finder(trial.cache)
+        units = self._get_victim_group_finder(trial.cache)
         if units is not None:
             return select_victims_on_node(trial, row, units, self._budgets.list())
         lower = [pod for pod in trial.pods_on_node(row) if priority_of(pod) < priority_of(trial.info.pod)]

@@ -11,7 +11,7 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kube.api.helpers.device_claims import NoClaimError, consumer_reference, is_reserved_for
+from kube.api.helpers.device_claims import ResourceClaimUnavailableError, consumer_reference, is_reserved_for
 from kube.api.helpers.pods import pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import DeviceClass, DeviceTaintRule, ResourceClaim, ResourceSlice
@@ -121,7 +121,7 @@ class DynamicResources(VectorPlugin):
     def pre_enqueue(self, pod: Pod) -> Status:
         try:
             list(self._pod_claims.iter_claims(pod))
-        except NoClaimError as error:
+        except ResourceClaimUnavailableError as error:
             return unresolvable(str(error))
         return SUCCESS
 
@@ -141,8 +141,8 @@ class DynamicResources(VectorPlugin):
                 if claim.status.allocation is not None:
                     allocated.append(claim)
                     continue
-                decided = self._allocated.get_in_flight(claim.metadata.uid)
-                if decided is not None and self._allocated.can_share_in_flight(
+                decided = self._allocated.get_in_flight_allocation(claim.metadata.uid)
+                if decided is not None and self._allocated.is_in_flight_for_same_pod_group(
                     claim.metadata.uid, pod_group_key(pod.pod)
                 ):
                     allocated.append(replace(claim, status=replace(claim.status, allocation=decided)))
@@ -153,13 +153,15 @@ class DynamicResources(VectorPlugin):
                     return None, unresolvable(f"resource claim {name} is in the process of being allocated")
                 waiting.append(claim)
             plans = self._planner.build_plans(pod, waiting)
-        except (NoClaimError, AllocationError) as error:
+        except (ResourceClaimUnavailableError, AllocationError) as error:
             return None, unresolvable(str(error))
         if not allocated and not plans:
             return None, SKIP
         state.write(
             self.name,
-            _ClaimsState(allocated, plans, self._planner.find_leftover_claim(pod.pod), shared=shared),
+            _ClaimsState(
+                allocated, plans, self._planner.find_claim_from_earlier_attempt(pod.pod), shared=shared
+            ),
         )
         return None, SUCCESS
 
@@ -217,7 +219,7 @@ class DynamicResources(VectorPlugin):
                     for claim in self._pod_claims.iter_claims(pod)
                     if claim.status.allocation is not None
                 ]
-            except NoClaimError:
+            except ResourceClaimUnavailableError:
                 continue
             for claim in claims:
                 if self._places.could_reallocation_help_pod(claim, pod):
@@ -235,7 +237,8 @@ class DynamicResources(VectorPlugin):
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         claims: _ClaimsState = state.read(self.name)
         scores = (
-            claims.plans.plan_for_node(row).answers.first_available_score(row) for row in view.row_numbers()
+            claims.plans.plan_for_node(row).answers.score_node_by_subrequest_order(row)
+            for row in view.row_numbers()
         )
         return np.fromiter(scores, np.int64, view.size)
 
@@ -263,7 +266,7 @@ class DynamicResources(VectorPlugin):
         claims.plan = plan
         for claim, requests, devices in zip(plan.waiting, plan.answers.requests, found, strict=True):
             result = build_allocation_result(claim, requests, devices, node_name, self._handle.chance)
-            self._allocated.add_in_flight(claim.metadata.uid, result, pod_group_key(pod) or "")
+            self._allocated.add_in_flight_allocation(claim.metadata.uid, result, pod_group_key(pod) or "")
             claims.held.append(claim.metadata.uid)
         return SUCCESS
 
@@ -273,7 +276,7 @@ class DynamicResources(VectorPlugin):
             self._readiness.finish_wait(pod)
             for uid in claims.held:
                 if uid not in claims.written:
-                    self._allocated.release_in_flight(uid)
+                    self._allocated.release_in_flight_allocation(uid)
             for claim in (*claims.allocated, *claims.claims_to_allocate):
                 held = claims.written.get(claim.metadata.uid, claim)
                 is_own = any(user.uid == pod.metadata.uid for user in held.status.reserved_for)
@@ -297,14 +300,16 @@ class DynamicResources(VectorPlugin):
                 if not is_reserved_for(claim, pod):
                     held = claim
                     if claims.plan is not None and is_placeholder_claim(claim):
-                        held = claims.made = await self._binder.create_extended_claim(
+                        held = claims.made = await self._binder.create_extended_resource_claim(
                             claim, pod, claims.plan.mappings
                         )
                     written = await self._binder.bind(
-                        held, self._allocated.get_in_flight(uid), consumer_reference(pod, group, held)
+                        held,
+                        self._allocated.get_in_flight_allocation(uid),
+                        consumer_reference(pod, group, held),
                     )
                     claims.written[uid] = written
-                    forget = partial(self._allocated.release_in_flight, uid)
+                    forget = partial(self._allocated.release_in_flight_allocation, uid)
                     self._claims.when_reached(written.metadata.resource_version, forget)
         except (ApiError, AllocationError) as error:
             return Status(Code.ERROR, (str(error),))
@@ -332,7 +337,7 @@ class DynamicResources(VectorPlugin):
             ClusterEventWithHint(
                 claims,
                 self._pod_claims.may_become_schedulable,
-                self._pod_claims.can_unblock_only_pods_using_claim,
+                self._pod_claims.change_affects_only_claim_users,
             ),
             ClusterEventWithHint(own, self._all_claims_exist),
             *(ClusterEventWithHint(event, self._all_claims_exist, helps_gated=False) for event in devices),

@@ -80,7 +80,7 @@ class InterPodAffinity(VectorPlugin):
             return names
         return (
             terms.key,
-            known.all_match_pod(terms.affinity, pod.pod),
+            known.all_terms_match_pod(terms.affinity, pod.pod),
             names,
             known.namespaces_resource_version,
         )
@@ -118,7 +118,7 @@ class InterPodAffinity(VectorPlugin):
         ):
             for domains in by_key.values():
                 codes[(domains.numbers > 0)[domains.of_row[view.rows]]] = code
-        is_first = found.is_first_self_affine_pod
+        is_first = found.only_pod_matching_own_affinity
         for domains in found.wanted.values():
             lacks = domains.numbers <= 0
             if is_first:
@@ -130,7 +130,7 @@ class InterPodAffinity(VectorPlugin):
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         found: AffinityCounts = state.read(self.name)
-        is_first = found.is_first_self_affine_pod
+        is_first = found.only_pod_matching_own_affinity
         for domains in found.wanted.values():
             domain = domains.of_row.item(row)
             if not domain or not (is_first or domains.numbers.item(domain) > 0):
@@ -193,7 +193,7 @@ class InterPodAffinity(VectorPlugin):
         terms = self._terms.get_pod_terms(pod)
         if other is None or terms is None or not terms.affinity:
             return False
-        return self._terms.all_match_pod(terms.affinity, other)
+        return self._terms.all_terms_match_pod(terms.affinity, other)
 
     def _has_anti_affinity_conflict(self, pod: Pod, other: Pod | None) -> bool:
         if other is None:

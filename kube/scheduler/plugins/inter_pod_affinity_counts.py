@@ -7,7 +7,7 @@ from typing import Final
 import numpy as np
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.cache.affinity_terms import Key, ParsedAffinityTerm, PodTerms
+from kube.scheduler.cache.affinity_terms import Key, ParsedAffinityTerm, PodAffinityTerms
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.labels import LabelColumn
 
@@ -77,7 +77,7 @@ class AffinityCounts:
         Only terms that match the pod being scheduled are included.
         """
         terms = known.get_pod_terms(pod)
-        self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
+        self._matches_itself = terms is not None and known.all_terms_match_pod(terms.affinity, pod)
         if terms is not None:
             self._count_pods_matching_own_terms(terms)
         ignores = ignores_preferences_of_others and not (terms and terms.preferred)
@@ -91,7 +91,7 @@ class AffinityCounts:
                 self._of_owners.setdefault(each.name[0], []).append(share)
 
     @property
-    def is_first_self_affine_pod(self) -> bool:
+    def only_pod_matching_own_affinity(self) -> bool:
         """Whether the pod matches its own required affinity and no existing pod does. Such a pod may go to
         any node that has the topology keys.
         """
@@ -103,12 +103,12 @@ class AffinityCounts:
         key = term.topology_key
         if key not in by_key:
             # Use a minimum domain size of 1 for required affinity. The first or last matching pod in any
-            # domain affects all nodes (see ``is_first_self_affine_pod``).
+            # domain affects all nodes (see ``only_pod_matching_own_affinity``).
             reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
 
-    def _count_pods_matching_own_terms(self, terms: PodTerms) -> None:
+    def _count_pods_matching_own_terms(self, terms: PodAffinityTerms) -> None:
         selected = self._of_selected
         if terms.affinity:
             by_key = {each.topology_key: each for each in terms.affinity}
@@ -139,14 +139,14 @@ class AffinityCounts:
         for namespace in names:
             if self._known.matches_namespace(first, namespace):
                 yield from groups.matching_pod_counts_by_node(
-                    namespace, partial(self._known.all_match_pod, terms)
+                    namespace, partial(self._known.all_terms_match_pod, terms)
                 )
 
     def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
         """Counts an added (1) or removed (-1) pod. Returns whether that affects nodes other than its own."""
         reaches_far = False
         for terms, shares in self._of_selected:
-            if self._known.all_match_pod(terms, pod):
+            if self._known.all_terms_match_pod(terms, pod):
                 for domains, weight in shares:
                     reaches_far |= domains.add(row, number * weight)
         if self._of_owners and (own := self._known.get_pod_terms(pod)) is not None:

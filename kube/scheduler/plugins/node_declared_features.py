@@ -8,7 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from kube.api.helpers.restarts import has_restart_all_rule
+from kube.api.helpers.restarts import has_restart_all_containers_rule
 from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -31,10 +31,10 @@ class NodeDeclaredFeatures(VectorPlugin):
         """The plugin does not use ``handle``."""
 
     def sign_pod(self, pod: PodInfo) -> bool:
-        return has_restart_all_rule(pod.pod.spec)
+        return has_restart_all_containers_rule(pod.pod.spec)
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
-        if not has_restart_all_rule(pod.pod.spec):
+        if not has_restart_all_containers_rule(pod.pod.spec):
             return None
         nodes = view.columns.nodes
         found = (nodes[row] for row in view.row_numbers())

@@ -20,13 +20,13 @@ class NodePorts(VectorPlugin):
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         rejected: Bools | None = None
         for port in pod.facts.host_ports:
-            for column in view.columns.ports.conflicting_columns(port):
+            for column in view.columns.ports.conflicting_port_counts_by_node(port):
                 taken = column[view.rows] > 0
                 rejected = taken if rejected is None else rejected | taken
         return rejected
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
-        conflicting = columns.ports.conflicting_columns
+        conflicting = columns.ports.conflicting_port_counts_by_node
         return int(any(column.item(row) for port in pod.facts.host_ports for column in conflicting(port)))
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:

@@ -59,13 +59,15 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:
         facts, columns = pod.facts, view.columns
         if self._native and columns.exact:
-            rows = self._usage.refresh_from_columns(columns, [columns.resource(name) for name in self._names])
+            rows = self._usage.refresh_from_integer_arrays(
+                columns, [columns.resource(name) for name in self._names]
+            )
             if not self._usage.lacking:
-                self._refresh_balance_without_pod(rows)
+                self._precompute_node_balance_scores(rows)
                 return self._score_nodes_fast_path(facts, view)
         return self._score_nodes_general_case(state, pod, view)
 
-    def _refresh_balance_without_pod(self, rows: list[int] | None) -> None:
+    def _precompute_node_balance_scores(self, rows: list[int] | None) -> None:
         """Precomputes the part of each node's score that is the same for all pods: 50 minus the node's
         current balance score.
         """

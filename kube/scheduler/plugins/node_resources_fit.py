@@ -147,7 +147,7 @@ class NodeResourcesFit(VectorPlugin):
         requests = state.data.get(_REQUESTS_STATE_KEY)
         if requests is None:
             requests = [
-                (*columns.resources.live_allocatable_and_requested(name), name, amount)
+                (*columns.resources.allocatable_and_requested_views(name), name, amount)
                 for name, amount in self._non_ignored_requests(pod.facts)
             ]
             state.write(_REQUESTS_STATE_KEY, requests)
@@ -175,7 +175,7 @@ class NodeResourcesFit(VectorPlugin):
             and max(pod.facts.requests.values(), default=0) < FLOAT_EXACT_AMOUNT_LIMIT
         ):
             cpu, memory = columns.resource(CPU)[0], columns.resource(MEMORY)[0]
-            usage.refresh_from_columns(
+            usage.refresh_from_integer_arrays(
                 columns, [(cpu, columns.non_zero_cpu), (memory, columns.non_zero_memory)]
             )
             if not usage.lacking:

@@ -83,7 +83,7 @@ class SpreadCounts:
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
-            self.verdicts = self._compute_filter_codes()
+            self.verdicts = self._compute_filter_result_per_domain()
             """The filter result for the nodes of each domain, as an index into ``_STATUS_BY_FILTER_CODE``."""
 
     def matches_pod(self, pod: Pod) -> bool:
@@ -100,7 +100,7 @@ class SpreadCounts:
         """The pod being scheduled fits in a domain only if the domain has at most this many matching pods."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
-    def _compute_filter_codes(self) -> Ints:
+    def _compute_filter_result_per_domain(self) -> Ints:
         verdicts = np.where(self.pods > self._max_pods_per_domain, _SKEWED, 0)
         verdicts[0] = _MISSING
         return verdicts
@@ -134,7 +134,7 @@ class SpreadCounts:
         # The limit on pods per domain has moved by at most one. So the result for another domain changes only
         # if its pod count equals the higher of the old and new limits.
         if now != most and max(now, most) in sizes:
-            old, self.verdicts = self.verdicts, self._compute_filter_codes()
+            old, self.verdicts = self.verdicts, self._compute_filter_result_per_domain()
             changed = np.flatnonzero(old != self.verdicts).tolist()
             return any(each != domain or self._domain_sizes.item(domain) > 1 for each in changed)
         verdict = _SKEWED if after > now else 0

@@ -11,7 +11,7 @@ from msgspec import Struct
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.pod_facts import PodSchedulingProperties
-from kube.scheduler.cache.resource_columns import to_fast_read_view
+from kube.scheduler.cache.resource_columns import to_memoryview
 
 
 class ResourceSpec(Struct, frozen=True):
@@ -63,8 +63,7 @@ def scored_resource_memoryviews(
     """
     found = collect_scored_resource_columns(facts, columns, resources, use_requested=use_requested)
     return [
-        (weight, to_fast_read_view(whole), to_fast_read_view(used), added)
-        for weight, whole, used, added in found
+        (weight, to_memoryview(whole), to_memoryview(used), added) for weight, whole, used, added in found
     ]
 
 

@@ -20,7 +20,7 @@ from kube.scheduler.preemption.candidates import (
     VICTIM_TERMINATING_MESSAGE,
     is_preempted,
 )
-from kube.scheduler.preemption.units import PreemptionUnit, PreemptionUnitFinder, reprieve_units
+from kube.scheduler.preemption.units import PreemptionVictimGroup, VictimGroupFinder, reprieve_victim_groups
 from kube.scheduler.schedule_one import PlacementResult, SchedulingCycle
 from kube.scheduler.trial import PreemptionDryRun
 
@@ -49,7 +49,7 @@ class GangPreemptionInput(Struct, frozen=True):
     """
 
 
-class _PlacedMember(Struct, frozen=True):
+class _PlacedGangMember(Struct, frozen=True):
     info: PodInfo
     row: int
     trial: PreemptionDryRun
@@ -59,15 +59,15 @@ class _PlacedMember(Struct, frozen=True):
 
 class GangPreemption:
     def __init__(
-        self, gang: GangPreemptionInput, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
+        self, gang: GangPreemptionInput, units: VictimGroupFinder, budgets: Sequence[PodDisruptionBudget]
     ) -> None:
         self._gang = gang
         self._cache = gang.cycle.cache
         self._units = units
         self._budgets = budgets
-        self._removed_units: dict[PreemptionUnit, None] = {}
+        self._removed_units: dict[PreemptionVictimGroup, None] = {}
         """The potential victims that are temporarily removed from the scheduler cache."""
-        self._members: list[_PlacedMember] = []
+        self._members: list[_PlacedGangMember] = []
 
     def run(self) -> tuple[GangPreemptionResult | None, Status]:
         """Finds victims for the group, leaving the cache unchanged."""
@@ -75,14 +75,16 @@ class GangPreemption:
         if any(pod.spec.preemption_policy == "Never" for pod in gang.pods):
             return None, unschedulable(POLICY_NEVER_MESSAGE)
         everywhere = [pod for pods in self._cache.columns.pods for pod in pods.values()]
-        lower = [unit for unit in self._units.units_for_pods(everywhere) if unit.priority < gang.priority]
+        lower = [
+            unit for unit in self._units.build_victim_groups(everywhere) if unit.priority < gang.priority
+        ]
         if any(self._is_terminating_victim(unit) for unit in lower):
             return GangPreemptionResult((), gang.nominated), unschedulable(VICTIM_TERMINATING_MESSAGE)
         if not lower:
             return None, _NO_VICTIMS
         return self._select_victims(lower)
 
-    def _is_terminating_victim(self, unit: PreemptionUnit) -> bool:
+    def _is_terminating_victim(self, unit: PreemptionVictimGroup) -> bool:
         """Returns whether the unit is still terminating after an earlier preemption for this group."""
         nominated = self._gang.nominated
         return bool(nominated) and any(
@@ -92,11 +94,13 @@ class GangPreemption:
             for pod in unit.pods
         )
 
-    def _select_victims(self, lower: list[PreemptionUnit]) -> tuple[GangPreemptionResult | None, Status]:
+    def _select_victims(
+        self, lower: list[PreemptionVictimGroup]
+    ) -> tuple[GangPreemptionResult | None, Status]:
         cycle = self._gang.cycle
         try:
             for unit in lower:
-                self._remove_victim_unit_from_cache(unit)
+                self._remove_victim_group_from_cache(unit)
             placed, why = self._gang.attempt()
             for pod, result in reversed(placed):
                 cycle.unreserve(pod, result.state, result.node_name)
@@ -104,11 +108,11 @@ class GangPreemption:
                 return None, unschedulable(why)
             for pod, result in placed:
                 self._place_gang_member(pod, result)
-            lost, _ = reprieve_units(
+            lost, _ = reprieve_victim_groups(
                 lower,
                 self._budgets,
-                self._restore_victim_unit,
-                self._remove_victim_unit_from_cache,
+                self._restore_victim_group,
+                self._remove_victim_group_from_cache,
                 self._group_pods_still_fit,
             )
             victims = tuple(pod for unit in lost for pod in unit.pods)
@@ -119,21 +123,21 @@ class GangPreemption:
             for member in self._members:
                 self._cache.columns.remove_pod(member.row, member.info.pod, member.info.facts)
             for unit in tuple(self._removed_units):
-                self._restore_victim_unit(unit)
+                self._restore_victim_group(unit)
 
     # Removing pods from the scheduler cache and restoring them
 
-    def _remove_victim_unit_from_cache(self, unit: PreemptionUnit) -> None:
+    def _remove_victim_group_from_cache(self, unit: PreemptionVictimGroup) -> None:
         self._removed_units[unit] = None
         for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.remove_pod(row, assigned.pod, assigned.facts)
 
-    def _restore_victim_unit(self, unit: PreemptionUnit) -> None:
+    def _restore_victim_group(self, unit: PreemptionVictimGroup) -> None:
         del self._removed_units[unit]
         for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.add_pod(row, assigned.pod, assigned.facts)
 
-    def _pods_with_node_indexes(self, unit: PreemptionUnit) -> Iterator[tuple[int, AssignedPod]]:
+    def _pods_with_node_indexes(self, unit: PreemptionVictimGroup) -> Iterator[tuple[int, AssignedPod]]:
         for pod in unit.pods:
             assigned = self._cache.get(pod.metadata.uid)
             assert assigned is not None
@@ -146,16 +150,16 @@ class GangPreemption:
         reaches_far = bool(cycle.framework.get_active_filters(result.state.skip_filter).extensions)
         trial = PreemptionDryRun(cycle.framework, cache, result.state, info)
         cache.columns.add_pod(row, pod, info.facts)
-        self._members.append(_PlacedMember(info, row, trial, reaches_far))
+        self._members.append(_PlacedGangMember(info, row, trial, reaches_far))
 
-    def _group_pods_still_fit(self, unit: PreemptionUnit) -> bool:
+    def _group_pods_still_fit(self, unit: PreemptionVictimGroup) -> bool:
         """Returns whether the group's pods still fit on their nodes after ``unit`` was added back."""
         rows = {row for row, _ in self._pods_with_node_indexes(unit)}
         return all(
             self._member_fits(member) for member in self._members if member.row in rows or member.reaches_far
         )
 
-    def _member_fits(self, member: _PlacedMember) -> bool:
+    def _member_fits(self, member: _PlacedGangMember) -> bool:
         info, row, columns = member.info, member.row, self._cache.columns
         columns.remove_pod(row, info.pod, info.facts)
         try:

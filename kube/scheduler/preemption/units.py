@@ -23,7 +23,7 @@ from kube.scheduler.preemption.candidates import (
 from kube.scheduler.trial import PreemptionDryRun
 
 
-class PreemptionUnit(Struct, frozen=True, eq=False):
+class PreemptionVictimGroup(Struct, frozen=True, eq=False):
     pods: tuple[Pod, ...]
     priority: int
     is_grouped: bool
@@ -37,7 +37,7 @@ class PreemptionUnit(Struct, frozen=True, eq=False):
         return -self.priority, not self.is_grouped, -len(self.pods), min(map(start_time_sort_key, self.pods))
 
 
-class PreemptionUnitFinder:
+class VictimGroupFinder:
     """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as
     ``FrameworkHandle.gangs`` does.
     """
@@ -49,17 +49,17 @@ class PreemptionUnitFinder:
         self._members = members
         self._cache = cache
 
-    def units_for_pods(self, pods: Iterable[Pod]) -> list[PreemptionUnit]:
+    def build_victim_groups(self, pods: Iterable[Pod]) -> list[PreemptionVictimGroup]:
         """Returns the distinct preemption units of these assigned pods. A unit may include pods on other
         nodes.
         """
-        found: list[PreemptionUnit] = []
+        found: list[PreemptionVictimGroup] = []
         whole = set[str]()
         for pod in pods:
             key = pod_group_key(pod)
             group = None if key is None else self._groups.get_by_key(key)
             if group is None or key is None:
-                found.append(PreemptionUnit((pod,), pod.spec.priority or 0, False))
+                found.append(PreemptionVictimGroup((pod,), pod.spec.priority or 0, False))
                 continue
             together: tuple[Pod, ...] = (pod,)
             mode = group.spec.disruption_mode
@@ -68,7 +68,7 @@ class PreemptionUnitFinder:
                     continue
                 whole.add(key)
                 together = tuple(self._assigned_members(key))
-            found.append(PreemptionUnit(together, group.spec.priority or 0, True))
+            found.append(PreemptionVictimGroup(together, group.spec.priority or 0, True))
         return found
 
     def _assigned_members(self, key: str) -> Iterable[Pod]:
@@ -78,13 +78,13 @@ class PreemptionUnitFinder:
                 yield assigned.pod
 
 
-def reprieve_units(
-    units: Iterable[PreemptionUnit],
+def reprieve_victim_groups(
+    units: Iterable[PreemptionVictimGroup],
     budgets: Sequence[PodDisruptionBudget],
-    add: Callable[[PreemptionUnit], None],
-    remove: Callable[[PreemptionUnit], None],
-    fits: Callable[[PreemptionUnit], bool],
-) -> tuple[list[PreemptionUnit], int]:
+    add: Callable[[PreemptionVictimGroup], None],
+    remove: Callable[[PreemptionVictimGroup], None],
+    fits: Callable[[PreemptionVictimGroup], bool],
+) -> tuple[list[PreemptionVictimGroup], int]:
     """Spares as many potential victims as possible by adding them back. Returns the remaining victims and the
     number of PodDisruptionBudget violations.
 
@@ -94,7 +94,7 @@ def reprieve_units(
     ranked = sorted(units, key=lambda unit: unit.importance_sort_key)
     violating, _ = split_by_pdb_violation([pod for unit in ranked for pod in unit.pods], budgets)
     protected = {pod.metadata.uid for pod in violating}
-    lost: list[PreemptionUnit] = []
+    lost: list[PreemptionVictimGroup] = []
     violations = 0
     for is_protected in (True, False):
         for unit in ranked:
@@ -110,29 +110,29 @@ def reprieve_units(
 
 
 def select_victims_on_node(
-    trial: PreemptionDryRun, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
+    trial: PreemptionDryRun, row: int, units: VictimGroupFinder, budgets: Sequence[PodDisruptionBudget]
 ) -> PreemptionCandidate | Status:
-    """Selects victims on one node, like DefaultPreemption. The pods of a ``PreemptionUnit`` are evicted
+    """Selects victims on one node, like DefaultPreemption. The pods of a ``PreemptionVictimGroup`` are evicted
     either all together or not at all.
     """
     priority, row_of = trial.info.pod.spec.priority or 0, trial.cache.columns.row_of
-    lower = [unit for unit in units.units_for_pods(trial.pods_on_node(row)) if unit.priority < priority]
+    lower = [unit for unit in units.build_victim_groups(trial.pods_on_node(row)) if unit.priority < priority]
     if not lower:
         return NO_VICTIMS
-    gone: dict[PreemptionUnit, None] = {}
+    gone: dict[PreemptionVictimGroup, None] = {}
 
-    def pods_with_node_indexes(unit: PreemptionUnit) -> Iterable[tuple[int, Pod]]:
+    def pods_with_node_indexes(unit: PreemptionVictimGroup) -> Iterable[tuple[int, Pod]]:
         for pod in unit.pods:
             assigned = trial.cache.get(pod.metadata.uid)
             assert assigned is not None
             yield row_of[assigned.node], pod
 
-    def remove_unit(unit: PreemptionUnit) -> None:
+    def remove_unit(unit: PreemptionVictimGroup) -> None:
         gone[unit] = None
         for place, pod in pods_with_node_indexes(unit):
             trial.remove_pod(place, pod)
 
-    def restore_unit(unit: PreemptionUnit) -> None:
+    def restore_unit(unit: PreemptionVictimGroup) -> None:
         del gone[unit]
         for place, pod in pods_with_node_indexes(unit):
             trial.add_pod(place, pod)
@@ -143,7 +143,7 @@ def select_victims_on_node(
         status = trial.run_filters(row)
         if not status.is_success:
             return status
-        lost, violations = reprieve_units(
+        lost, violations = reprieve_victim_groups(
             lower, budgets, restore_unit, remove_unit, lambda _: trial.pod_still_fits_node(row)
         )
         victims = tuple(pod for unit in lost for pod in unit.pods)

@@ -32,7 +32,7 @@ class BackoffQueue:
         heap = self._after_error if queued.errors else self._rejected
         heap.push(self.backoff_expiry(queued), queued)
 
-    def pop_before_expiry(self) -> QueuedPod | None:
+    def pop_pod_still_backing_off(self) -> QueuedPod | None:
         return self._rejected.pop()
 
     def pop_expired(self, now: float) -> Iterator[QueuedPod]:

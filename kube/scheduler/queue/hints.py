@@ -63,11 +63,11 @@ class QueueingHints:
     def should_requeue(
         self, pod: Pod, rejectors: frozenset[str], event: ClusterEvent, old: Any, new: Any
     ) -> bool:
-        return self.any_hint_requeues(
+        return self.any_hint_says_requeue(
             self.hints_for_event(pod.spec.scheduler_name, rejectors, event), pod, old, new
         )
 
-    def any_hint_requeues(self, listeners: Listeners, pod: Pod, old: Any, new: Any) -> bool:
+    def any_hint_says_requeue(self, listeners: Listeners, pod: Pod, old: Any, new: Any) -> bool:
         return any(self._run_hint(each, plugin, pod, old, new) for plugin, each in listeners)
 
     @staticmethod

@@ -158,7 +158,7 @@ class SchedulingQueue:
             self.flush_backoff(now)
         queued = self._failed.pop() or self._active.pop()
         if queued is None and self._rejections < MAX_EARLY_REJECTIONS:
-            queued = self._backoff.pop_before_expiry()
+            queued = self._backoff.pop_pod_still_backing_off()
         return None if queued is None else self._start_scheduling_attempt(queued)
 
     def pop_by_uid(self, uid: str) -> QueuedPod | None:
@@ -199,13 +199,13 @@ class SchedulingQueue:
             self._rejections += 1
         else:
             queued.errors += 1
-        if rejectors and not self._had_helpful_event_during_attempt(queued):
+        if rejectors and not self._missed_requeue_event_in_flight(queued):
             self._move_pod_to_subqueue(queued, UNSCHEDULABLE)
             self._record_incoming_pod_metric(UNSCHEDULABLE, "ScheduleAttemptFailure")
         else:
             self._move_to_backoff(queued, "ScheduleAttemptFailure")
 
-    def _had_helpful_event_during_attempt(self, queued: QueuedPod) -> bool:
+    def _missed_requeue_event_in_flight(self, queued: QueuedPod) -> bool:
         missed = self._events - queued.events
         if missed > len(self._recent):
             return True
@@ -226,7 +226,7 @@ class SchedulingQueue:
             queued.errors += 1
             self._move_to_backoff(queued, "ForceActivate")
 
-    def recheck_gate(self, uid: str, now: float) -> None:
+    def retry_gated_pod(self, uid: str, now: float) -> None:
         """Runs PreEnqueue again for a gated pod, because its gate may have been lifted."""
         queued = self._pods.get(uid)
         if queued is not None and queued.place is GATED:
@@ -310,17 +310,17 @@ class SchedulingQueue:
             self._enqueue(queued, why)
 
     def _move_to_backoff(self, queued: QueuedPod, why: str) -> None:
-        if self._gate_if_rejected(queued, why):
+        if self._mark_gated_if_pre_enqueue_fails(queued, why):
             return
         self._move_pod_to_subqueue(queued, BACKOFF)
         self._backoff.add(queued)
         self._record_incoming_pod_metric(BACKOFF, why)
 
     def _enqueue(self, queued: QueuedPod, why: str) -> None:
-        if not self._gate_if_rejected(queued, why):
+        if not self._mark_gated_if_pre_enqueue_fails(queued, why):
             self._move_to_active_queue(queued, why)
 
-    def _gate_if_rejected(self, queued: QueuedPod, why: str) -> bool:
+    def _mark_gated_if_pre_enqueue_fails(self, queued: QueuedPod, why: str) -> bool:
         """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns True."""
         queued.error = None
         try:

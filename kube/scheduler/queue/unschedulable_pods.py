@@ -82,7 +82,7 @@ class UnschedulablePods:
             else:
                 found = list(group.values())
             for queued in found:
-                if hints.any_hint_requeues(listeners, queued.pod, old, new):
+                if hints.any_hint_says_requeue(listeners, queued.pod, old, new):
                     yield queued
 
 

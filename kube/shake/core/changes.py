@@ -55,7 +55,7 @@ def without_metadata_and_status(obj: Json) -> Json:
     return {key: value for key, value in obj.items() if key not in _NON_CONTENT_FIELDS}
 
 
-def split_sample_crs_from_others(
+def partition_sample_custom_resources(
     objects: Sequence[Json], crds: Sequence[Json], namespace: str
 ) -> tuple[list[SampleCustomResource], list[Json]]:
     """Splits the objects into custom resource samples and other objects. ``namespace`` is the default for

@@ -73,7 +73,9 @@ def find_new_differences_after_fault(
     return [each for each in find_differences(learned, trial, masks) if each.what not in earlier]
 
 
-def _truncate_baseline_runs(trial: RecordedRun, learned: Sequence[RecordedRun]) -> Sequence[RecordedRun]:
+def _truncate_baselines_to_checkpoint(
+    trial: RecordedRun, learned: Sequence[RecordedRun]
+) -> Sequence[RecordedRun]:
     """Returns the baseline runs, truncated to the checkpoint at which the trial stopped."""
     passed = len(trial.checkpoints)
     if trial.is_complete or any(len(run.checkpoints) <= passed for run in learned):
@@ -87,7 +89,7 @@ def find_cluster_state_differences(
     """Returns the differences in cluster state, which the operator may still fix. Missing and extra objects
     are listed before field differences.
     """
-    learned = _truncate_baseline_runs(trial, learned)
+    learned = _truncate_baselines_to_checkpoint(trial, learned)
     names, untouched = (
         GeneratedNameNormalizer(learned),
         trial.objects.intersection(*(run.objects for run in learned)),
@@ -182,7 +184,7 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     generated names and objects that no baseline run has, because an operator with a stale cache may
     legitimately create and delete an extra object.
     """
-    learned = _truncate_baseline_runs(trial, learned)
+    learned = _truncate_baselines_to_checkpoint(trial, learned)
     names = GeneratedNameNormalizer(learned)
 
     def count_creations_per_object(run: RecordedRun) -> Counter[ObjectRef]:
@@ -226,7 +228,7 @@ def _find_skipped_cleanup(learned: Sequence[RecordedRun], trial: RecordedRun) ->
     """Yields a difference for each object that a finalizer failed to delete. If the test creates the owner
     again, the state can't show this: the old object takes the place of a new one, as a PVC with old data does.
     """
-    learned = _truncate_baseline_runs(trial, learned)
+    learned = _truncate_baselines_to_checkpoint(trial, learned)
     cleaned_up = set.intersection(*(_deleted_by_finalizers(run) for run in learned))
     recreated = cleaned_up.intersection(*({ref for ref, _ in run.objects} for run in (*learned, trial)))
     deleted = {write.ref for write in trial.writes if write.is_deletion and write.changed}

@@ -10,7 +10,7 @@ from kube.shake.core.report import (
     ShakeResult,
     Verdict,
     format_finding,
-    has_budget_excluded_all_trials,
+    were_all_trials_over_budget,
 )
 
 _XML_TAG_BY_VERDICT: Final[dict[Verdict, str]] = {
@@ -39,7 +39,7 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
             SubElement(
                 case, _XML_TAG_BY_VERDICT[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}"
             )
-    if has_budget_excluded_all_trials(result):
+    if were_all_trials_over_budget(result):
         error = NOTHING_CHECKED
     if error:
         case = SubElement(suite, "testcase", classname="shake", name="all trials")

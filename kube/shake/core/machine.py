@@ -103,7 +103,7 @@ class TrialTimeouts(Struct, frozen=True, kw_only=True):
     """The usual lifetime of the object state that the ``hide`` fault conceals."""
 
 
-class TrialTickObservation(Struct, frozen=True, kw_only=True):
+class OperatorAndTestStatus(Struct, frozen=True, kw_only=True):
     """The status of the operator and the test at one tick.
 
     An ``*_ending`` field is None while the process runs, "" if it succeeded, and otherwise a description of
@@ -189,7 +189,7 @@ class TrialStateMachine:
         )
         self._longest_timers = max(self._timers, self._longest_timers)
 
-    def advance(self, seen: TrialTickObservation) -> TrialCommand:
+    def advance(self, seen: OperatorAndTestStatus) -> TrialCommand:
         """Returns the next command. Raises RunFailedError if the run has failed."""
         if self._injection.stage is not FaultStage.DOWN and seen.operator_ending is not None:
             return self._restart_after_crash(seen.operator_ending)
@@ -200,7 +200,7 @@ class TrialStateMachine:
 
     # -- phase transitions
 
-    def _advance_phase(self, seen: TrialTickObservation) -> TrialCommand | None:
+    def _advance_phase(self, seen: OperatorAndTestStatus) -> TrialCommand | None:
         quiet = self._limits.quiet
         match self.phase:
             case TrialPhase.CONNECTING if seen.has_called:
@@ -229,7 +229,7 @@ class TrialStateMachine:
     def _reset_quiet_timer(self) -> None:
         self._silent_since = max(self._now, self._ready_at)
 
-    def _finish_testing_phase(self, seen: TrialTickObservation) -> TrialCommand | None:
+    def _finish_testing_phase(self, seen: OperatorAndTestStatus) -> TrialCommand | None:
         if seen.test_ending and not seen.is_at_checkpoint:
             raise RunFailedError(
                 HIDDEN_STATE_TIMEOUT_MESSAGE if self._has_hidden_long else TEST_FAILS, seen.test_ending
@@ -273,14 +273,14 @@ class TrialStateMachine:
     def _quiet_seconds(self) -> float:
         return self._now - self._silent_since
 
-    def _has_been_quiet_for(self, seconds: float, seen: TrialTickObservation) -> bool:
+    def _has_been_quiet_for(self, seconds: float, seen: OperatorAndTestStatus) -> bool:
         return (
             self._quiet_seconds >= seconds
             and self._injection.stage is FaultStage.NOTHING
             and self._is_operator_ready(seen)
         )
 
-    def _is_operator_ready(self, seen: TrialTickObservation) -> bool:
+    def _is_operator_ready(self, seen: OperatorAndTestStatus) -> bool:
         """Returns whether the operator has connected and opened its watches, or the wait for that has timed out."""
         return (seen.has_called and seen.has_watches) or self._quiet_seconds >= self._recovery_timeout
 
@@ -300,7 +300,7 @@ class TrialStateMachine:
             raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
         return self._restart_operator()
 
-    def _end_fault_if_due(self, seen: TrialTickObservation) -> TrialCommand | None:
+    def _end_fault_if_due(self, seen: OperatorAndTestStatus) -> TrialCommand | None:
         """Ends the fault once the test, the cluster and the operator can make no more progress, or once its
         time limit has passed.
         """

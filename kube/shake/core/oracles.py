@@ -36,7 +36,7 @@ _WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
 _CONDITION_DIFFERENCE_PATTERN: Final = re.compile(r" differs in status\.conditions\[")
 
 
-class SpecChangeRuns(Struct, frozen=True, kw_only=True):
+class SpecChangeTestRuns(Struct, frozen=True, kw_only=True):
     """The two runs that test one change to a sample custom resource:
     - ``changed`` applies the change and then reverts it. The cluster state is recorded before each step.
     - ``fresh`` creates the resource with the change already made. It is None if the server rejected the
@@ -50,7 +50,7 @@ class SpecChangeRuns(Struct, frozen=True, kw_only=True):
     is_taken_back: bool
 
 
-class HistoryIndependenceChecker:
+class UpdateVersusCreateComparer:
     """Checks that the cluster state depends only on a custom resource's current spec, not on earlier ones.
     ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``.
     """
@@ -63,7 +63,7 @@ class HistoryIndependenceChecker:
         self._noise = {each.what for run in others for each in self._compare_states([first], run, ())}
 
     def find_differences(
-        self, experiments: Sequence[SpecChangeRuns], beside: Sequence[SpecChangeRuns] = ()
+        self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
     ) -> list[Difference]:
         """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
         change. The runs in ``beside`` only provide more expected states to compare with.
@@ -75,7 +75,9 @@ class HistoryIndependenceChecker:
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
-    def find_blocking_connection(self, experiment: SpecChangeRuns, found: Sequence[Difference]) -> str:
+    def find_causal_connection_error(
+        self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
+    ) -> str:
         """Returns the log line of a failed connection to a simulated pod that may explain ``found``, or "".
 
         Many operators log such an error all the time, and still apply most changes. So an error counts only
@@ -97,7 +99,7 @@ class HistoryIndependenceChecker:
         return next(iter(errors.values()), "")
 
     def _compare_changed_and_fresh_runs(
-        self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
+        self, experiment: SpecChangeTestRuns, every: Sequence[SpecChangeTestRuns]
     ) -> Iterator[Difference]:
         changed, fresh = experiment.changed, experiment.fresh
         for run in (changed, fresh):
@@ -109,7 +111,7 @@ class HistoryIndependenceChecker:
         if (
             fresh is not None
             and not is_change_rejected(experiment)
-            and not _fails_on_fresh_object(experiment.sample, changed, fresh)
+            and not _spec_also_fails_on_new_object(experiment.sample, changed, fresh)
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
             found = [*self._compare_states(expected, changed.checkpoints[1], self._noise)]
@@ -171,7 +173,7 @@ def _count_unready_pods(run: RecordedRun) -> int:
     )
 
 
-def _count_rejection_words_in_status(sample: ObjectRef, run: RecordedRun) -> int:
+def _count_error_keywords_in_status(sample: ObjectRef, run: RecordedRun) -> int:
     """Counts the words that signal a rejected change in the sample's status and in its Warning events."""
     texts = [
         each.get("status")
@@ -188,29 +190,29 @@ def _count_rejection_words_in_status(sample: ObjectRef, run: RecordedRun) -> int
     return len(_REJECTION_KEYWORDS.findall(msgspec.json.encode(texts)))
 
 
-def is_change_rejected(experiment: SpecChangeRuns) -> bool:
+def is_change_rejected(experiment: SpecChangeTestRuns) -> bool:
     """Returns whether the server rejected the change or the operator reported that it will not apply it."""
     if not experiment.is_accepted:
         return True
     before, after = experiment.changed.checkpoints[:2]
-    return _count_rejection_words_in_status(experiment.sample, after) > _count_rejection_words_in_status(
+    return _count_error_keywords_in_status(experiment.sample, after) > _count_error_keywords_in_status(
         experiment.sample, before
     )
 
 
-def is_change_reverted(experiment: SpecChangeRuns) -> bool:
+def is_change_reverted(experiment: SpecChangeTestRuns) -> bool:
     """Returns whether the change could be reverted. Some changes, such as scaling up, are allowed by the
     server or the operator in only one direction.
     """
     sample, changed = experiment.sample, experiment.changed
     return experiment.is_taken_back and (
         is_change_rejected(experiment)
-        or _count_rejection_words_in_status(sample, changed)
-        <= _count_rejection_words_in_status(sample, changed.checkpoints[1])
+        or _count_error_keywords_in_status(sample, changed)
+        <= _count_error_keywords_in_status(sample, changed.checkpoints[1])
     )
 
 
-def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
+def _spec_also_fails_on_new_object(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
     """Returns whether the changed spec also fails on a newly created object. If so, the operator is right to
     keep the previous state.
     """
@@ -226,7 +228,7 @@ def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: Recor
             _count_unready_pods(run),
             any(each.status in (400, 403, 422) for each in run.writes),
             any(each.get("reason") == "FailedCreate" for each in _decode_objects(run, "Event")),
-            _count_rejection_words_in_status(sample, run),
+            _count_error_keywords_in_status(sample, run),
             not sample_has_dependents(run),
         )
 

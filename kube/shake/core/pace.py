@@ -32,7 +32,7 @@ def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margi
     return pace.period > 1.5 * other.period + margin
 
 
-def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
+def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
     """Drops the baseline runs that ended before a slow operator had finished its work. The missing work would
     otherwise look like normal variation between runs.
 
@@ -83,10 +83,10 @@ class OperatorTimingMeter:
         self._has_begun |= by_operator
         self._is_whole = by_operator
         if by_operator:
-            self._record_longest_period(self._last_pause)
+            self._update_longest_polling_period(self._last_pause)
         self._last_pause = 0.0
 
-    def _record_longest_period(self, seconds: float) -> None:
+    def _update_longest_polling_period(self, seconds: float) -> None:
         self.pace = OperatorTiming(start=self.pace.start, period=max(self.pace.period, seconds))
 
     def record_request(self) -> None:
@@ -100,17 +100,17 @@ class OperatorTimingMeter:
                 pause = self._last_pause = self.elapsed - self._active_at
                 self.pauses.append(pause)
                 if self._is_whole:
-                    self._detect_recurring_pause(pause)
+                    self._detect_operator_polling_period(pause)
             self._has_begun |= self._has_called
         self._has_called = self._is_whole = True
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
-    def _detect_recurring_pause(self, pause: float) -> None:
+    def _detect_operator_polling_period(self, pause: float) -> None:
         # Compare with the last two pauses, because the operator may pause twice per polling cycle, for
         # example once more for a connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
-                self._record_longest_period(max(pause, earlier))
+                self._update_longest_polling_period(max(pause, earlier))
         self._whole_pauses.append(pause)
 
 

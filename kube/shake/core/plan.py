@@ -71,7 +71,7 @@ class PlannedFault(Struct, frozen=True):
         return _FAULT_DESCRIPTIONS[self.action].format(f'"{self.target}"')
 
     @property
-    def not_reached_reason(self) -> str:
+    def never_triggered_reason(self) -> str:
         """The explanation to report if a run succeeded without triggering this fault."""
         if self.action == "hold":
             return "the watch received no events"
@@ -166,7 +166,7 @@ def _iter_candidate_faults(
                     run, point, write, writes[:position], writes[position + 1 :]
                 )
             elif write.ref.kind in run.watches:
-                yield PlannedFault("hide", point), _rank_hidden_state_fault(write, writes[position + 1 :])
+                yield PlannedFault("hide", point), _rank_missed_write_fault(write, writes[position + 1 :])
                 if write.by == "test" and write.is_deletion:
                     yield PlannedFault("kill", point), 0
             position += 1
@@ -229,7 +229,7 @@ def _iter_faults_for_operator_write(
         yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_STALE_LISTS_SKIP_REASON
 
 
-def _rank_hidden_state_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
+def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
     """Returns the rank of a fault that hides this write from the operator, or the reason to skip that fault.
     Unless the write is a deletion, a client other than the operator must overwrite the object later.
     """

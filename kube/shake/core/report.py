@@ -94,7 +94,7 @@ def record_trial_outcome(result: ShakeResult, outcome: Outcome) -> None:
         result.not_repeated.append(outcome.trial)
 
 
-def has_budget_excluded_all_trials(result: ShakeResult) -> bool:
+def were_all_trials_over_budget(result: ShakeResult) -> bool:
     return {each.reason for each in result.outcomes} == {OUT_OF_BUDGET}
 
 
@@ -104,7 +104,7 @@ def exit_status(result: ShakeResult) -> int:
     """
     if not all(each.is_known for each in result.findings):
         return 1
-    return 3 if result.not_reached or result.not_repeated or has_budget_excluded_all_trials(result) else 0
+    return 3 if result.not_reached or result.not_repeated or were_all_trials_over_budget(result) else 0
 
 
 def format_writes_around_fault(run: RecordedRun) -> list[str]:

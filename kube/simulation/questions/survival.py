@@ -8,7 +8,7 @@ from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import controller_of
 from kube.simulation.questions.answer import ScenarioRunner, SimulationAnswer
-from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
+from kube.simulation.scenario.inputs.omissions import format_note_listing_names
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
 from kube.simulation.scenario.names import format_name_list, object_reference
@@ -85,7 +85,7 @@ def check_workloads_survive_outages(
         rows=tuple(map(_format_impact_table_row, grouped.values())),
         reasons=(
             *(f"Not checked: {each}" for each in unchecked),
-            *format_note_if_any_names("These survive, but their lost replicas are not replaced", reduced),
+            *format_note_listing_names("These survive, but their lost replicas are not replaced", reduced),
             *(f"{each.workload}, {each.action} {each.place}: {each.cause}" for each, *_ in grouped.values()),
         ),
         notes=drains.notes,
@@ -108,8 +108,8 @@ def _select_checkable_workloads(
         if not needed.is_met(each.initial, min(1, each.initial / each.desired))
     ]
     unchecked = [
-        *format_note_if_any_names("No operator runs that would replace these pods", operated),
-        *format_note_if_any_names("These workloads have too few ready replicas even now", broken),
+        *format_note_listing_names("No operator runs that would replace these pods", operated),
+        *format_note_listing_names("These workloads have too few ready replicas even now", broken),
         *([] if workloads else ["The cluster has no workloads."]),
     ]
     return {each.name for each in workloads} - {*operated, *broken}, unchecked

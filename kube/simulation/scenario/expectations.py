@@ -5,11 +5,11 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from kube.simulation.scenario.inputs.definition import ScenarioResultLimits
+from kube.simulation.scenario.inputs.definition import ScenarioExpectation
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.words import (
+    format_approximate_duration,
     format_duration,
-    format_duration_or_moment,
     format_money,
     format_percent_floor,
     pluralize,
@@ -26,7 +26,7 @@ def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 
 
 def check_expectations(
-    expectations: Sequence[ScenarioResultLimits], names: Sequence[str], result: Result
+    expectations: Sequence[ScenarioExpectation], names: Sequence[str], result: Result
 ) -> Iterator[ExpectationResult]:
     """Yields a result for each check in the expectations. ``names`` gives the name of each expectation's
     workload, as it appears in ``result``.
@@ -48,7 +48,7 @@ def check_expectations(
 
 
 def _check_replica_expectations(
-    expectation: ScenarioResultLimits, concerned: Sequence[Availability]
+    expectation: ScenarioExpectation, concerned: Sequence[Availability]
 ) -> Iterator[ExpectationResult]:
     def check_limit(
         limit: str,
@@ -91,7 +91,7 @@ def _check_replica_expectations(
             ),
             lambda each: each.downtime,
             lambda each: (
-                f"was without service for {format_duration(0) if each.lowest else format_duration_or_moment(each.downtime)}{' and still is' if _wants_replicas_but_none_ready(each) else ''}"
+                f"was without service for {format_duration(0) if each.lowest else format_approximate_duration(each.downtime)}{' and still is' if _wants_replicas_but_none_ready(each) else ''}"
             ),
         )
     if (recovery := expectation.max_recovery) is not None:
@@ -110,7 +110,7 @@ def _wants_replicas_but_none_ready(each: Availability) -> bool:
 
 
 def _check_cluster_expectations(
-    expectation: ScenarioResultLimits, result: Result
+    expectation: ScenarioExpectation, result: Result
 ) -> Iterator[ExpectationResult]:
     if (most := expectation.max_cost) is not None:
         what = f"maxCost {most:g}"

@@ -25,7 +25,7 @@ from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 from kube.simulation.scenario.inputs.arrivals import generate_arrivals
 from kube.simulation.scenario.inputs.definition import ScenarioWorkload
 from kube.simulation.scenario.inputs.files import LoadedScenario
-from kube.simulation.scenario.inputs.manifests import copy_objects_for_arrival, priority_class_name
+from kube.simulation.scenario.inputs.manifests import instantiate_workload_copy, priority_class_name
 from kube.simulation.scenario.inputs.shared_load import compute_container_cpu_usage, total_usage_at
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import object_reference
@@ -55,7 +55,7 @@ class _ReportingNodeFailureInjector(NodeFailureInjector):
             self._report(name, None)
 
 
-class ScenarioPlayer:
+class ScenarioExecutor:
     """``now`` returns the seconds since the start of the scenario."""
 
     def __init__(
@@ -152,7 +152,7 @@ class ScenarioPlayer:
             plans = [
                 later
                 for each in self._loaded.scenario.failures
-                if (later := _rebase_failure_to_now(each, now))
+                if (later := _make_failure_times_relative(each, now))
             ]
             if node is not None:
                 self._failures.schedule_for_node(node, plans, self._rng)
@@ -203,7 +203,7 @@ class ScenarioPlayer:
                 made = (
                     objects
                     if workload.arrivals is None
-                    else copy_objects_for_arrival(objects, number, task, loaded.table)
+                    else instantiate_workload_copy(objects, number, task, loaded.table)
                 )
                 await self._create_objects(workload, made, rng)
 
@@ -247,7 +247,7 @@ def _is_crd(obj: Any) -> bool:
     return isinstance(obj, CustomResourceDefinition)
 
 
-def _rebase_failure_to_now(plan: NodeFailure, now: float) -> NodeFailure | None:
+def _make_failure_times_relative(plan: NodeFailure, now: float) -> NodeFailure | None:
     """Returns the failure with its times made relative to ``now``, or None if it has already finished."""
     if plan.every is not None or not isinstance(plan.at, float):
         return plan

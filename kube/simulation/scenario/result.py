@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.simulation.scenario.measuring.availability import (
     STARTUP_REASONS,
-    GapRecord,
+    AvailabilityGapRecord,
     WorkloadAvailabilityStats,
 )
 from kube.simulation.scenario.measuring.collector import (
@@ -25,7 +25,11 @@ from kube.simulation.scenario.measuring.collector import (
     is_unschedulable,
 )
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
-from kube.simulation.scenario.measuring.periods import DurationHistogram, PeriodGauge, count_started_periods
+from kube.simulation.scenario.measuring.periods import (
+    DurationHistogram,
+    TimeWeightedGauge,
+    count_started_periods,
+)
 
 MAX_HEATMAP_ROWS: Final = 90
 """If there are more nodes than this, adjacent nodes share a row in the heat map."""
@@ -226,7 +230,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
         )
 
 
-def list_availability_gap_causes(gap: GapRecord) -> tuple[Cause, ...]:
+def list_availability_gap_causes(gap: AvailabilityGapRecord) -> tuple[Cause, ...]:
     """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
     found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
     usual = STARTUP_REASONS if gap.end is not None else {"MissingPods"}
@@ -372,7 +376,7 @@ def build_scenario_result(
             scheduled = find_condition(pod.status.conditions, POD_SCHEDULED)
             if scheduled is not None and is_unschedulable(scheduled):
                 reasons[name, scheduled.message] += 1
-            collector.end_scheduling_wait(now, pod)
+            collector.record_scheduling_wait_time(now, pod)
         elif why := container_start_error(pod):
             stuck[name] += 1
             obstacles[name][why] += 1
@@ -416,7 +420,7 @@ def build_scenario_result(
             for name, level in sorted(collector.requested.items(), key=_resource_sort_key)
             if level.highest
         },
-        nodes=_build_node_rows(collector.nodes, now),
+        nodes=_build_node_heatmap_rows(collector.nodes, now),
         availability=tuple(
             Availability.from_stats(each, now) for each in measured.tracker.workloads.values()
         ),
@@ -431,7 +435,7 @@ def build_scenario_result(
     )
 
 
-def _resource_sort_key(resource: tuple[str, PeriodGauge]) -> tuple[bool, str]:
+def _resource_sort_key(resource: tuple[str, TimeWeightedGauge]) -> tuple[bool, str]:
     """Sorts extended resources last, so that the standard resources get the same colors in compared charts."""
     name, _ = resource
     return "/" in name, name
@@ -481,7 +485,7 @@ def _build_workload_result(
 _DIGITS_PATTERN: Final = re.compile(r"(\d+)")
 
 
-def _build_node_rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
+def _build_node_heatmap_rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
     """Sorts the nodes by zone and name, and groups them into as many rows as the report can show."""
 
     def node_sort_key(name: str) -> tuple[str, list[str | int]]:

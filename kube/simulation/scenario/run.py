@@ -25,14 +25,14 @@ from kube.simulation.scenario.expectations import check_expectations
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.inputs.manifests import has_pods
-from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_omissions
+from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_unsimulated_features
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.observer import ClusterObserver
-from kube.simulation.scenario.player import ScenarioPlayer
+from kube.simulation.scenario.player import ScenarioExecutor
 from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Outage, Result, build_scenario_result
 from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import (
@@ -156,7 +156,7 @@ class ScenarioRun:
             ):
                 if self._connect is not None:
                     await self._connect(cluster)
-                return await self._play_scenario(cluster, tasks, "virtual" if is_virtual else "real")
+                return await self._execute_scenario(cluster, tasks, "virtual" if is_virtual else "real")
         except SnapshotError as error:
             raise self.loaded.build_field_error(("from",), str(error)) from None
 
@@ -183,9 +183,9 @@ class ScenarioRun:
             scheduler_config=loaded.scheduler,
         )
 
-    async def _play_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
+    async def _execute_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
-        player = ScenarioPlayer(
+        player = ScenarioExecutor(
             cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
         )
         await player.create_prerequisites()
@@ -232,7 +232,7 @@ class ScenarioRun:
             duration=duration,
             outages=_scheduled_outages(scenario, end),
             steps=tuple(steps.results),
-            notes=(*loaded.notes, *describe_omissions(loaded.all_objects(), schedulers)),
+            notes=(*loaded.notes, *describe_unsimulated_features(loaded.all_objects(), schedulers)),
         )
         return replace(
             result, expectations=tuple(check_expectations(scenario.expect, loaded.expected, result))

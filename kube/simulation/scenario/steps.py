@@ -57,7 +57,7 @@ class AdminActionRunner:
         self._measured = measured
         self._pods = pods
         self._now = now
-        self._explain = explain
+        self._explain_pod_scheduling = explain
 
     async def run(self, index: int, step: AdminAction) -> None:
         """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario continues."""
@@ -197,7 +197,7 @@ class AdminActionRunner:
         ``each: remove``, failed drains are tolerated.
         """
         removes, completed = step.each == "remove", True
-        for node in sorted(nodes, key=self._removal_sort_key) if removes else nodes:
+        for node in sorted(nodes, key=self._node_removal_sort_key) if removes else nodes:
             name = node.metadata.name
             entry = self._add_step_result(f"{'remove' if removes else 'drain'} {name}", name)
             is_done = await self._drain_single_node(
@@ -207,7 +207,7 @@ class AdminActionRunner:
             completed &= is_done or removes
         return completed
 
-    def _removal_sort_key(self, node: Node) -> tuple[int, float]:
+    def _node_removal_sort_key(self, node: Node) -> tuple[int, float]:
         """Sorts nodes so that the smallest is removed first, with ties broken by lowest utilization."""
         record = self._measured.collector.nodes[node.metadata.name]
         return record.allocatable.get("cpu", 0), record.fullness.value
@@ -259,7 +259,7 @@ class AdminActionRunner:
             await asyncio.sleep(_POLL_SECONDS)
 
     async def _measure_impact(self, replicas: WorkloadAvailabilityStats, losses: Losses) -> DrainImpact:
-        await self._explain(replicas)
+        await self._explain_pod_scheduling(replicas)
         loss = losses[replicas]
         return DrainImpact(
             name=replicas.name,

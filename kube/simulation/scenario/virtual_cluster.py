@@ -11,7 +11,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
-from kube.kubelet.config import KubeletConfig, NeverFailingNodeConfig
+from kube.kubelet.config import AlwaysHealthyNodeConfig, KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.inputs.omissions import KWOK
@@ -82,7 +82,7 @@ def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
         if is_observed or any(failure.node for failure in loaded.resolve_node_failures(node)):
             yield node
         else:
-            yield NeverFailingNodeConfig(**asdict(node))
+            yield AlwaysHealthyNodeConfig(**asdict(node))
 
 
 def _needs_node_heartbeats(obj: Any) -> bool:

@@ -70,13 +70,13 @@ class IncrementalKeySpaceHasher:
         """
         if self._kv.compact_revision != self._compact_revision:
             self._reset()
-        work = self._hash_base_versions(work)
+        work = self._hash_values_at_compact_revision(work)
         if work <= 0 or not self._hash_changes(work):
             return None
         total = self._sum
         return HashKV((total ^ total >> 32) & 0xFFFFFFFF, self.revision, self._compact_revision)
 
-    def _hash_base_versions(self, work: int) -> int:
+    def _hash_values_at_compact_revision(self, work: int) -> int:
         """Hashes the values at the compact revision. Returns the unused ``work`` budget."""
         kv, keys, floor = self._kv, self._keys, self._compact_revision
         live, total = kv.live, self._sum

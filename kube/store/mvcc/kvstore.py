@@ -101,7 +101,7 @@ class KVStore:
         kept.
         """
         self.older: dict[bytes, Sequence[KeyValue]] = {}
-        """Each key's superseded versions and tombstones, oldest first; see ``_archive_version``."""
+        """Each key's superseded versions and tombstones, oldest first; see ``_add_version_to_key_history``."""
         self.changes = ChangeLog()
         """All changes from the base revision on, in order."""
         self.base_revision = NEVER_COMPACTED
@@ -156,10 +156,10 @@ class KVStore:
             if not self._index.stale:
                 self._index.mark_dirty(key)
             if key in self.dead:
-                self._archive_tombstone(key)
+                self._add_tombstone_to_key_history(key)
         else:
             self.size_in_use += len(value) - len(prev.content)
-            self._archive_version(prev)
+            self._add_version_to_key_history(prev)
         self.live[key] = kv
         self.changes.tail.append(kv)
         if self.journal is not None:
@@ -167,7 +167,7 @@ class KVStore:
             self.journal.append((kv, prev if is_first else self._version_before(key, revision)))
         return prev
 
-    def _archive_version(self, kv: KeyValue) -> None:
+    def _add_version_to_key_history(self, kv: KeyValue) -> None:
         """Appends a superseded version to its key's older versions.
 
         Short histories are stored as tuples rather than lists, because the garbage collector can stop
@@ -181,9 +181,9 @@ class KVStore:
         else:
             self.older[kv.key] = (*older, kv) if len(older) < _MAX_TUPLE_VERSIONS else [*older, kv]
 
-    def _archive_tombstone(self, key: bytes) -> None:
+    def _add_tombstone_to_key_history(self, key: bytes) -> None:
         """Moves the tombstone of a recreated key to the key's older versions."""
-        self._archive_version(self.dead.pop(key))
+        self._add_version_to_key_history(self.dead.pop(key))
         self._dead_index.mark_dirty(key)
 
     def delete(self, key: bytes) -> KeyValue | None:
@@ -195,7 +195,7 @@ class KVStore:
         self._index.mark_dirty(key)
         self.dead[key] = tombstone
         self._dead_index.mark_dirty(key)
-        self._archive_version(prev)
+        self._add_version_to_key_history(prev)
         self.changes.tail.append(tombstone)
         self.size_in_use -= len(key) + len(prev.content)
         self.size += len(key)
@@ -480,7 +480,7 @@ class KVStore:
 
     def _replay_changes(self, changes: Iterable[KeyValue]) -> None:
         """Applies the changes to the keyspace, in order."""
-        live, dead, retire = self.live, self.dead, self._archive_version
+        live, dead, retire = self.live, self.dead, self._add_version_to_key_history
         for change in changes:
             key = change.key
             before = live.get(key)

@@ -20,7 +20,7 @@ from kube.store.mvcc.watch_index import WatchIndex
 
 MAX_IMMEDIATE_WATCHES = 64
 """If more than this many delay-tolerant (``patient``) watches share a key range, their events are postponed
-until ``serve_deferred_watches`` is called.
+until ``deliver_postponed_watch_events`` is called.
 """
 MAX_UNINDEXED_CHANGES = 64
 """If there are at most this many changes, each watch scans all of them, which is cheaper than building an index."""
@@ -84,7 +84,7 @@ class WatchableStore:
         self.touched: dict[_WatchGroup, None] = {}
         """The groups with new events since the last flush."""
         self.crowds: dict[_WatchGroup, None] = {}
-        """The large groups of watches whose events were postponed. ``serve_deferred_watches`` delivers these
+        """The large groups of watches whose events were postponed. ``deliver_postponed_watch_events`` delivers these
         events.
         """
         self._through = kv.revision
@@ -132,11 +132,13 @@ class WatchableStore:
             if self._needs_catch_up(watch):
                 lacking.setdefault((watch.key, watch.range_end, watch.next_revision), []).append(watch)
         if lacking:
-            changes = self._find_missing_changes(lacking)
+            changes = self._read_changes_for_watch_catch_up(lacking)
             for lack, alike in lacking.items():
-                self._deliver_shared_history(alike, changes[lack])
+                self._replay_history_to_similar_watches(alike, changes[lack])
 
-    def _find_missing_changes(self, lacking: Iterable[_MissingRange]) -> dict[_MissingRange, list[KeyValue]]:
+    def _read_changes_for_watch_catch_up(
+        self, lacking: Iterable[_MissingRange]
+    ) -> dict[_MissingRange, list[KeyValue]]:
         """Returns the past changes for each (key, range end, start revision) in ``lacking``. If there are few
         changes in total, the results also include changes to other keys.
         """
@@ -153,7 +155,7 @@ class WatchableStore:
                     found[lack].append(change)
         return found
 
-    def _deliver_shared_history(self, alike: list[RangeWatcher], changes: list[KeyValue]) -> None:
+    def _replay_history_to_similar_watches(self, alike: list[RangeWatcher], changes: list[KeyValue]) -> None:
         known: dict[tuple[EventType, ...], tuple[Event, ...]] = {}
         for watch in alike:
             if watch.unwanted not in known:
@@ -305,7 +307,7 @@ class WatchableStore:
     def deliver_collected_events(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Delivery to a large group of ``patient`` watches is postponed until ``serve_deferred_watches`` is
+        Delivery to a large group of ``patient`` watches is postponed until ``deliver_postponed_watch_events`` is
         called.
         """
         while self.touched:
@@ -320,10 +322,10 @@ class WatchableStore:
                     (watch,) = group.watches
                     self._deliver_unseen_events(watch, WatchBatch(tuple(events), self.kv.revision))
                 else:
-                    self._batch_pending_group_events(group)
+                    self._build_batch_for_watch_group(group)
                     self._deliver_batch_to_watch_group(group, len(group.unserved))
 
-    def serve_deferred_watches(self, limit: int) -> bool:
+    def deliver_postponed_watch_events(self, limit: int) -> bool:
         """Delivers postponed events to at most ``limit`` watches. Returns whether more watches are
         waiting.
         """
@@ -333,7 +335,7 @@ class WatchableStore:
                 if not group.pending:
                     del self.crowds[group]
                     continue
-                self._batch_pending_group_events(group)
+                self._build_batch_for_watch_group(group)
             limit -= self._deliver_batch_to_watch_group(group, limit)
             if group.batch is None and group in self.crowds:
                 del self.crowds[group]
@@ -341,7 +343,7 @@ class WatchableStore:
                     self.crowds[group] = None
         return bool(self.crowds)
 
-    def _batch_pending_group_events(self, group: _WatchGroup) -> None:
+    def _build_batch_for_watch_group(self, group: _WatchGroup) -> None:
         events, group.pending = group.pending, []
         group.batch = WatchBatch(tuple(events), self.kv.revision)
         group.unserved = list(reversed(group.watches))

@@ -22,7 +22,7 @@ from kube.store.raft.messages import Snapshot
 from kube.store.wal.disk import LOCK, DataDirectoryError, OsDisk, WalDisk
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import InternPool, StorageOptions, WalStorage, build_bootstrap_snapshot
-from kube.store.wal.syncer import Syncer, ThreadSyncer
+from kube.store.wal.syncer import Syncer, ThreadedIoExecutor
 
 STORE_FILE = "store.json"
 STORE_FILE_TMP = f"{STORE_FILE}.tmp"
@@ -80,7 +80,7 @@ class StoreDirectory:
         self._shared = shared
         self._on_close = on_close
 
-    def would_exhaust_follower_disk(self, pending: int) -> bool:
+    def would_leave_followers_no_space(self, pending: int) -> bool:
         """Returns whether the leader could fill the shared disk by writing ``pending`` bytes. The followers
         would then have no room, and nothing could be committed, not even a deletion.
         """
@@ -99,7 +99,7 @@ class StoreDirectory:
     def close(self) -> None:
         """Waits for pending writes and releases the directory. The members must already be stopped."""
         for syncer in (*self.syncers.values(), self.snapshot_syncer):
-            if isinstance(syncer, ThreadSyncer):
+            if isinstance(syncer, ThreadedIoExecutor):
                 syncer.close()
         for storage in self.storages.values():
             storage.close()
@@ -212,7 +212,7 @@ def restore_store(
     ) -> tuple[dict[int, WalStorage], int]:
         return create_members(disk, path, members, snapshot, rng=rng, cluster_id=cluster_id, restoring=True)
 
-    with _as_data_directory_error(path):
+    with _convert_to_data_directory_error(path):
         if not _can_restore_to(path):
             raise DataDirectoryError(f"{path} is not empty: name a directory that does not exist yet")
     _lock_and_open_store_directory(path, create_restored_members, restores=True).close()
@@ -233,7 +233,7 @@ def read_store_info(path: Path) -> StoreMetadataFile | None:
     """Returns the ``store.json`` of the store in ``path``, or None if there is no complete store. Raises
     DataDirectoryError.
     """
-    with _as_data_directory_error(path):
+    with _convert_to_data_directory_error(path):
         if not path.is_dir():
             return None
         stored = read_store_file(OsDisk(path))
@@ -246,7 +246,7 @@ _Members = Callable[[WalDisk, StoreMetadataFile | None], tuple[dict[int, WalStor
 def _lock_and_open_store_directory(
     path: Path, members: _Members, *, restores: bool = False
 ) -> StoreDirectory:
-    with _as_data_directory_error(path):
+    with _convert_to_data_directory_error(path):
         if (path / "member" / "wal").is_dir():
             raise DataDirectoryError(
                 f"{path} is a data directory of etcd: save its data with etcdctl snapshot save, and create "
@@ -264,8 +264,8 @@ def _lock_and_open_store_directory(
         except BaseException:
             disk.close()
             raise
-    syncers = {member: ThreadSyncer(f"store-{member}") for member in storages}
-    snapshots = ThreadSyncer("store-snapshots")
+    syncers = {member: ThreadedIoExecutor(f"store-{member}") for member in storages}
+    snapshots = ThreadedIoExecutor("store-snapshots")
     return StoreDirectory(
         cluster_id,
         storages,
@@ -278,7 +278,7 @@ def _lock_and_open_store_directory(
 
 
 @contextlib.contextmanager
-def _as_data_directory_error(path: Path) -> Iterator[None]:
+def _convert_to_data_directory_error(path: Path) -> Iterator[None]:
     """Converts errors from reading or writing ``path`` to DataDirectoryError."""
     try:
         yield

@@ -24,9 +24,9 @@ from kube.store.wal.segment import (
     WalWriteBatch,
     encode_batch,
     encode_header,
-    encode_sync_mark,
+    encode_synced_offset_marker,
     segment_name,
-    to_snapshot_mark,
+    to_snapshot_marker_record,
 )
 
 NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -100,7 +100,7 @@ class Wal:
         self._synced = end
         self._allocated = max(end, file.size())
         self._buffer: list[bytes] = []
-        self._mark = _open_sync_mark_file(site.disk)
+        self._mark = _open_synced_offset_file(site.disk)
 
     @classmethod
     def create(cls, site: WalSettings, segment: Segment, hard_state: HardState) -> "Wal":
@@ -126,7 +126,7 @@ class Wal:
         """Buffers a record for the next ``flush`` and returns its size in bytes. Raises LogFailedError."""
         if self.failed is not None:
             raise LogFailedError(str(self.failed))
-        mark = None if snapshot is None else to_snapshot_mark(snapshot)
+        mark = None if snapshot is None else to_snapshot_marker_record(snapshot)
         batch = WalWriteBatch(hard_state.term, hard_state.vote, hard_state.commit, list(entries), mark)
         framed = encode_frame(encode_batch(batch), offset=self._end, synced=self._synced, salt=self._salt)
         self._buffer.append(framed)
@@ -193,7 +193,7 @@ class Wal:
                 self._write_to_segment(data)
                 self._file.sync()
                 self._synced = self._end
-                self._write_sync_mark()
+                self._write_synced_offset_marker()
             if self._end >= self._site.options.segment_bytes:
                 self._rotate_segment(hard_state, next_index)
         except _NoSpaceError as error:
@@ -213,8 +213,8 @@ class Wal:
             raise _NoSpaceError(error) from None
         self._buffer = []
 
-    def _write_sync_mark(self) -> None:
-        self._mark.write(0, encode_sync_mark(self.segments[-1].sequence, self._synced))
+    def _write_synced_offset_marker(self) -> None:
+        self._mark.write(0, encode_synced_offset_marker(self.segments[-1].sequence, self._synced))
 
     def _rotate_segment(self, hard_state: HardState, next_index: int) -> None:
         segment = Segment(self.segments[-1].sequence + 1, next_index)
@@ -242,7 +242,7 @@ class Wal:
         self._file, self._salt = file, salt
         self._end = self._synced = end
         self._allocated = file.size()
-        self._write_sync_mark()
+        self._write_synced_offset_marker()
 
     # ---- releasing and closing
 
@@ -271,7 +271,7 @@ class Wal:
         self._file.close()
 
 
-def _open_sync_mark_file(disk: WalDisk) -> WalFile:
+def _open_synced_offset_file(disk: WalDisk) -> WalFile:
     """Opens the file that records how much of the log has been synced. It is created at its final size, so
     that writing to it never needs more space.
     """

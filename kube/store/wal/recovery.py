@@ -22,7 +22,7 @@ from kube.store.wal.segment import (
     WalIdentity,
     decode_batch,
     decode_header,
-    decode_sync_mark,
+    decode_synced_offset_marker,
     parse_segment_name,
 )
 from kube.store.wal.snapshots import SharedKeyValues, list_snapshots, load_snapshot, snapshot_file_size
@@ -80,7 +80,7 @@ def recover_wal_and_snapshot(
     tail = RecoveredLog(
         snapshot.index, HardState(), [], snapshot_size=snapshot_file_size(disk, snapshot.index, snapshot.term)
     )
-    mark = _read_sync_mark(disk)
+    mark = _read_synced_offset_marker(disk)
     if mark is not None and mark.sequence > segments[-1].sequence:
         raise CorruptError(f"{disk.path}: segment {mark.sequence} of the log is missing")
     last: _LoadedSegment | None = None
@@ -153,12 +153,12 @@ def check_member_identity(path: str, wanted: WalIdentity, found: WalIdentity) ->
         )
 
 
-def _read_sync_mark(disk: WalDisk) -> SyncedOffsetMarker | None:
+def _read_synced_offset_marker(disk: WalDisk) -> SyncedOffsetMarker | None:
     if SYNCED not in disk.list():
         return None
     file = disk.open(SYNCED)
     try:
-        return decode_sync_mark(file.read(0, 64))
+        return decode_synced_offset_marker(file.read(0, 64))
     finally:
         file.close()
 

@@ -118,7 +118,7 @@ def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
     return WalWriteBatch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
 
 
-def to_snapshot_mark(snapshot: Snapshot) -> SnapshotMarkerRecord:
+def to_snapshot_marker_record(snapshot: Snapshot) -> SnapshotMarkerRecord:
     return SnapshotMarkerRecord(snapshot.index, snapshot.term, snapshot.conf)
 
 
@@ -142,12 +142,12 @@ SYNCED = "synced"
 MARK_BYTES = 24
 
 
-def encode_sync_mark(sequence: int, offset: int) -> bytes:
+def encode_synced_offset_marker(sequence: int, offset: int) -> bytes:
     body = sequence.to_bytes(8, "little") + offset.to_bytes(8, "little")
     return body + zlib.crc32(body).to_bytes(8, "little")
 
 
-def decode_sync_mark(data: bytes) -> SyncedOffsetMarker | None:
+def decode_synced_offset_marker(data: bytes) -> SyncedOffsetMarker | None:
     body = data[:16]
     if len(data) < MARK_BYTES or zlib.crc32(body).to_bytes(8, "little") != data[16:MARK_BYTES]:
         return None

@@ -21,7 +21,7 @@ class Syncer(Protocol):
         ...
 
 
-class InlineSyncer:
+class InlineIoExecutor:
     """Runs work directly on the event loop's thread. It is meant for tests and for startup, before any
     requests are served.
     """
@@ -30,7 +30,7 @@ class InlineSyncer:
         return work()
 
 
-class _SyncerJob:
+class _BlockingIoJob:
     """A unit of work for the syncer thread. ``finish`` runs on the caller's event loop and resolves ``waiter``."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, work: Callable[[], Any]) -> None:
@@ -56,14 +56,14 @@ class _SyncerJob:
             self.waiter.set_exception(error)
 
 
-class ThreadSyncer:
+class ThreadedIoExecutor:
     """Runs work on a dedicated thread, which lives from the first call until ``close``. An executor would
     cost three times as much per call.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._queue: SimpleQueue[_SyncerJob | None] = SimpleQueue()
+        self._queue: SimpleQueue[_BlockingIoJob | None] = SimpleQueue()
         self._thread: threading.Thread | None = None
 
     async def run(self, work: Callable[[], T]) -> T:
@@ -72,7 +72,7 @@ class ThreadSyncer:
                 target=_run_worker, args=(self._queue,), name=self._name, daemon=True
             )
             self._thread.start()
-        job = _SyncerJob(asyncio.get_running_loop(), work)
+        job = _BlockingIoJob(asyncio.get_running_loop(), work)
         self._queue.put(job)
         result: T = await job.waiter
         return result
@@ -85,7 +85,7 @@ class ThreadSyncer:
             self._thread = None
 
 
-def _run_worker(queue: "SimpleQueue[_SyncerJob | None]") -> None:
+def _run_worker(queue: "SimpleQueue[_BlockingIoJob | None]") -> None:
     while (job := queue.get()) is not None:
         job.run()
         with suppress(RuntimeError):  # the loop is closed, so no caller is waiting

@@ -38,7 +38,7 @@ async def test_a_full_mailbox_refuses_messages_of_senders_that_do_not_wait():
 async def test_waiting_senders_are_served_in_order():
     box = mailbox(1)
     box.put(0)
-    senders = [asyncio.create_task(box.put_wait(number)) for number in range(1, 6)]
+    senders = [asyncio.create_task(box.put_waiting_for_space(number)) for number in range(1, 6)]
     await asyncio.sleep(0)
     senders[2].cancel()
     await asyncio.sleep(0)
@@ -49,7 +49,7 @@ async def test_waiting_senders_are_served_in_order():
 async def test_closing_fails_waiting_senders_and_counts_lost_messages():
     box = mailbox(1)
     box.put("a")
-    sender = asyncio.create_task(box.put_wait("b"))
+    sender = asyncio.create_task(box.put_waiting_for_space("b"))
     await asyncio.sleep(0)
     box.close()
     with pytest.raises(ActorStoppedError):
@@ -71,8 +71,8 @@ async def test_the_newest_of_a_key_takes_the_place_of_the_older():
 async def test_a_waiting_sender_coalesces_when_it_is_let_in():
     box = mailbox(1, Overflow.COALESCE)
     box.put(("x", 1))
-    first = asyncio.create_task(box.put_wait(("y", 1)))
-    second = asyncio.create_task(box.put_wait(("z", 1)))
+    first = asyncio.create_task(box.put_waiting_for_space(("y", 1)))
+    second = asyncio.create_task(box.put_waiting_for_space(("z", 1)))
     await asyncio.sleep(0)
     assert drain(box) == [("x", 1), ("y", 1), ("z", 1)]
     assert await first

@@ -495,7 +495,7 @@ class CauseRecorder(Actor):
 async def test_a_message_carries_the_cause_that_led_to_it(system, kind):
     seen = []
     ref = system.spawn(lambda: CauseRecorder(seen, kind), name="actor")
-    apply, scale = system.causes.new_root("apply"), system.causes.new_root("scale")
+    apply, scale = system.causes.create_root_cause("apply"), system.causes.create_root_cause("scale")
     with because(apply):
         ref.tell(1)
         ref.tell(2)
@@ -524,7 +524,7 @@ async def test_a_chain_of_actors_and_tasks_can_be_read_from_its_end(system, capl
 
     first, second = system.spawn(Worker, name="first"), system.spawn(Worker, name="second")
     with caplog.at_level(logging.INFO, logger="kube"):
-        with because(system.causes.new_root("apply")):
+        with because(system.causes.create_root_cause("apply")):
             first.tell(second)
         await settle()
     (record,) = [record for record in caplog.records if getattr(record, "event", "") == "bound"]
@@ -540,7 +540,7 @@ async def test_a_batch_knows_the_cause_of_each_message(system):
 
     ref = system.spawn(Batches, name="actor")
     for name in ("apply", "scale"):
-        with because(system.causes.new_root(name)):
+        with because(system.causes.create_root_cause(name)):
             ref.tell(name)
     ref.tell("none")
     await settle()

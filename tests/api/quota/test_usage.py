@@ -7,7 +7,11 @@ import pytest
 
 from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX
 from kube.api.quota.scopes import matches_scopes
-from kube.api.quota.usage import amounts_to_quantities, compute_object_quota_usage, declared_quantities
+from kube.api.quota.usage import (
+    amounts_to_quantities,
+    compute_object_quota_usage,
+    spec_quantities_by_quota_name,
+)
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import (
     PersistentVolumeClaim,
@@ -81,7 +85,9 @@ def test_an_object_uses(group: str, plural: str, tree: Any, expected: dict[str, 
     obj = decode(row.type, msgspec.json.encode(tree))
     assert (
         expected.items()
-        <= amounts_to_quantities(compute_object_quota_usage(row, obj, 0.0), declared_quantities(obj)).items()
+        <= amounts_to_quantities(
+            compute_object_quota_usage(row, obj, 0.0), spec_quantities_by_quota_name(obj)
+        ).items()
     )
 
 
@@ -93,9 +99,9 @@ def test_the_usage_has_the_suffixes_of_the_first_container(size: str, others: st
         {"name": name, "resources": {"requests": {"memory": of}}} for name, of in (("a", size), ("b", others))
     ]
     pod = decode(row.type, msgspec.json.encode({"spec": {"containers": containers}}))
-    assert amounts_to_quantities(compute_object_quota_usage(row, pod, 0.0), declared_quantities(pod))[
-        "memory"
-    ] == add(Quantity(size), Quantity(others))
+    assert amounts_to_quantities(
+        compute_object_quota_usage(row, pod, 0.0), spec_quantities_by_quota_name(pod)
+    )["memory"] == add(Quantity(size), Quantity(others))
 
 
 def test_a_pod_whose_end_is_overdue_uses_nothing() -> None:

@@ -16,7 +16,7 @@ KINDS = [
     pytest.param(package, name, id=f"{package}.{name}")
     for package in generator.GENERATED
     for name in schema.type_names_in_package(package)
-    if schema.is_kind(package, name) and name != "TypeMeta"
+    if schema.has_type_meta(package, name) and name != "TypeMeta"
 ]
 
 SCALARS: dict[str, tuple[Any, ...]] = {
@@ -77,7 +77,7 @@ def value_of(kind: GoType, wrappers: tuple[str, ...], chance: random.Random, pat
 def object_of(package: str, name: str, chance: random.Random, path: tuple[str, ...] = ()) -> dict[str, Any]:
     """An object with every field of the table set; a type that holds itself is zero inside itself."""
     header = {}
-    if schema.is_kind(package, name) and (version := generator.api_version(package, name)):
+    if schema.has_type_meta(package, name) and (version := generator.api_version(package, name)):
         header = {"kind": name, "apiVersion": version}
     if name in path:
         return header | {f.json: zero_value(f) for f in schema.fields_of(package, name) if emitted(f)}

@@ -24,7 +24,7 @@ trees = st.recursive(
 def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     text = json.dumps(tree, indent=indent, ensure_ascii=ascii_only).encode()
     assert jsontext.parse_json(text) == tree
-    assert jsontext.to_plain_tree(jsontext.parse_exact(text)) == tree
+    assert jsontext.to_plain_dicts_and_numbers(jsontext.parse_json_losslessly(text)) == tree
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     ids=lambda value: value[:30],
 )
 def test_malformed_text_is_refused_in_gos_words(text, message):
-    for read in (jsontext.parse_json, jsontext.parse_exact):
+    for read in (jsontext.parse_json, jsontext.parse_json_losslessly):
         with pytest.raises(JsonSyntaxError, match=f"^{re.escape(message)}$"):
             read(text.encode())
 
@@ -106,11 +106,11 @@ def test_bad_unicode_is_replaced_as_go_does(text, value):
 
 
 def test_the_exact_reader_keeps_repetitions_and_the_spelling_of_numbers():
-    tree = jsontext.parse_exact(b'{"a":1e3,"a":[1.50,2]}')
+    tree = jsontext.parse_json_losslessly(b'{"a":1e3,"a":[1.50,2]}')
     assert [key for key, _ in tree] == ["a", "a"]
     assert bytes(tree[0][1]) == b"1e3"
     assert msgspec.json.encode(tree[1][1]) == b"[1.50,2]"
-    assert jsontext.to_plain_tree(tree) == {"a": [1.5, 2]}
+    assert jsontext.to_plain_dicts_and_numbers(tree) == {"a": [1.5, 2]}
 
 
 @given(trees, st.booleans())

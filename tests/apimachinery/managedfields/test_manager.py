@@ -4,7 +4,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.managedfields import manager as manager_module
-from kube.apimachinery.managedfields.conflicts import apply_conflict_error
+from kube.apimachinery.managedfields.conflicts import build_apply_conflict_error
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.managedfields.last_applied import ANNOTATION
 from kube.apimachinery.managedfields.manager import FieldManager, ManagedFieldsError, ManagedFieldsState
@@ -12,7 +12,7 @@ from kube.apimachinery.managedfields.schema import STRING, MapSchema, SchemaNode
 from kube.apimachinery.managedfields.updater import Conflict, FieldManagerIdentity, ManagedFieldsUpdater
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.reset_fields import identity_field_filter
+from kube.apiserver.registry.reset_fields import keep_all_fields
 from tests.apimachinery.managedfields.test_merge import ROOT
 
 NODE = SchemaNode(
@@ -44,7 +44,7 @@ class Thing:
         self.state = ManagedFieldsState()
         self.now = 0
         self.fields = FieldManager(
-            ManagedFieldsUpdater(OneVersion(), "v1", identity_field_filter, identity_field_filter), "v1", ""
+            ManagedFieldsUpdater(OneVersion(), "v1", keep_all_fields, keep_all_fields), "v1", ""
         )
 
     def update(self, manager, **spec):
@@ -111,7 +111,7 @@ def test_conflicts():
 
 def test_conflicts_with_a_subresource_come_first():
     managers = (FieldManagerIdentity("a", "Update", "v1"), FieldManagerIdentity("a", "Update", "v1", "scale"))
-    error = apply_conflict_error([Conflict(manager, ("f:spec", "f:text")) for manager in managers])
+    error = build_apply_conflict_error([Conflict(manager, ("f:spec", "f:text")) for manager in managers])
     assert [cause.message for cause in error.causes] == [
         'conflict with "a" with subresource "scale" using v1',
         'conflict with "a" using v1',
@@ -182,7 +182,9 @@ def test_new_values_of_ones_own_fields_only_renew_the_time(manager, changes, is_
     thing.apply("a", port=1)
     thing.update("u", port=1, text="x")
     before, changed = thing.state.to_entries(), frozenset(("f:spec", f"f:{name}") for name in changes)
-    quick = thing.fields.try_fast_update(before, changed, manager, time_from_unix_seconds(thing.now + 1))
+    quick = thing.fields.try_update_timestamp_only(
+        before, changed, manager, time_from_unix_seconds(thing.now + 1)
+    )
     thing.update(manager, **{"port": 1, "text": "x", **changes})
     assert quick == (thing.state.to_entries() if is_quick else None)
 

@@ -3,7 +3,12 @@
 import pytest
 
 from kube.apimachinery.managedfields.manager import Entries, ManagedFieldsState
-from kube.apimachinery.managedfields.scale import API_VERSION, REPLICAS, to_parent_entries, to_scale_entries
+from kube.apimachinery.managedfields.scale import (
+    API_VERSION,
+    REPLICAS,
+    managed_fields_after_scale_write,
+    managed_fields_for_scale,
+)
 from kube.apimachinery.managedfields.updater import FieldManagerIdentity, OwnedFields
 
 PATHS = {"apps/v1": REPLICAS}
@@ -19,7 +24,7 @@ def entries(version: str, **appliers: tuple) -> Entries:
 
 def test_a_scale_shows_the_managers_of_the_replicas():
     held = entries("apps/v1", a=(REPLICAS, OTHER), b=(OTHER,))
-    assert to_scale_entries(held, PATHS) == entries(API_VERSION, a=(REPLICAS,))
+    assert managed_fields_for_scale(held, PATHS) == entries(API_VERSION, a=(REPLICAS,))
 
 
 @pytest.mark.parametrize(
@@ -33,6 +38,6 @@ def test_a_scale_shows_the_managers_of_the_replicas():
 )
 def test_the_object_follows_its_scale(scale, after):
     held = entries("apps/v1", a=(REPLICAS, OTHER), b=(REPLICAS,))
-    assert to_parent_entries(held, entries(API_VERSION, **scale), "apps/v1", PATHS) == entries(
+    assert managed_fields_after_scale_write(held, entries(API_VERSION, **scale), "apps/v1", PATHS) == entries(
         "apps/v1", **after
     )

@@ -9,7 +9,7 @@ import pytest
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.api.types.core_v1 import Service, ServiceSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.aggregator.documents import ExtensionDocuments
+from kube.apiserver.aggregator.documents import ExtensionServerOpenAPIProvider
 from kube.apiserver.aggregator.extension_server import ExtensionServer
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
 from kube.apiserver.registry.api_services import with_available_condition
@@ -76,7 +76,7 @@ async def server(request) -> AsyncIterator[ExtensionServer]:
 
 
 async def test_v3_documents_come_from_the_server(server):
-    documents = ExtensionDocuments({server.group_version: server})
+    documents = ExtensionServerOpenAPIProvider({server.group_version: server})
     assert documents.v3_urls() == {}
     await documents.refresh(server)
     assert documents.v3_urls() == {"apis/a.b/v1": URL}
@@ -85,7 +85,7 @@ async def test_v3_documents_come_from_the_server(server):
 
 
 async def test_v2_documents_are_kept_while_the_server_has_no_newer_one(server):
-    documents = ExtensionDocuments({server.group_version: server})
+    documents = ExtensionServerOpenAPIProvider({server.group_version: server})
     (first,) = await documents.fetch_v2()
     assert (first.group, first.version, first.body, first.etag) == ("a.b", "v1", b"/openapi/v2", '"2"')
     assert (await documents.fetch_v2())[0] is first
@@ -95,7 +95,7 @@ async def test_v2_documents_are_kept_while_the_server_has_no_newer_one(server):
 
 @pytest.mark.parametrize("server", [old_reply], indirect=True)
 async def test_old_servers_have_no_v3_documents_so_theirs_are_made_of_v2(server):
-    documents = ExtensionDocuments({server.group_version: server})
+    documents = ExtensionServerOpenAPIProvider({server.group_version: server})
     await documents.refresh(server)
     [(path, url)] = documents.v3_urls().items()
     found = json.loads((await documents.fetch_v3(path, url)).body)

@@ -15,7 +15,7 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.aggregator.extension_server import ExtensionServer
-from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionServerRestHandler
+from kube.apiserver.aggregator.rest import DiscoveryRestHandler, ExtensionServerRestHandler
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -48,7 +48,7 @@ class Extension:
         registry = Registry(build_builtin_resource_table())
         rest = ExtensionServerRestHandler(lambda _group, _version: self.server)
         registry.install(ResourceHandlers(resource=POD_METRICS, rest=rest))
-        registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(registry.table)))
+        registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRestHandler(registry.table)))
         verbs = VerbDispatcher(
             registry, ALLOW_ALL, AdmissionChain(), clock=SystemClock(), chance=SeededRandom(1)
         )

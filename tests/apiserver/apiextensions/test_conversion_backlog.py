@@ -3,7 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from kube.apiserver.apiextensions.conversion import _ConvertingSink
+from kube.apiserver.apiextensions.conversion import _VersionConvertingWatchSink
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.byte_limit import MAX_BYTES, UNMEASURED_QUEUE_LENGTH
 from kube.base.tasks import TaskOwner
@@ -15,7 +15,7 @@ async def test_large_events_end_the_watch_long_before_their_number_does():
 
     event = StoredEvent("MODIFIED", StoredObjectVersion(b"key", 1, None, bytes(MAX_BYTES // 32)))
     async with TaskOwner("test") as tasks:
-        sink = _ConvertingSink(SimpleNamespace(), never, tasks)
+        sink = _VersionConvertingWatchSink(SimpleNamespace(), never, tasks)
         assert all(sink.deliver([event]) for _ in range(100)), "the initial state has no limit"
         await asyncio.sleep(0)  # its conversion begins
         sink.watch = SimpleNamespace()

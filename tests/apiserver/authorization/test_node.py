@@ -22,7 +22,7 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     AuthorizationPendingError,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 from kube.apiserver.authorization.node import NodeAuthorizer
 from kube.apiserver.storage.interface import StoredObjectVersion
@@ -98,7 +98,7 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
         verb=verb, resource=resource, subresource=subresource, api_group=group, namespace=namespace,
         name=name.strip("-"), field_selector=selector,
     )  # fmt: skip
-    return await retry_after_authz_webhooks(lambda: authorizer.authorize(asked))
+    return await retry_while_authorization_pending(lambda: authorizer.authorize(asked))
 
 
 @pytest.mark.parametrize("request_", [

@@ -55,7 +55,9 @@ async def test_default_objects_are_stored_as_if_a_client_had_created_them(server
     for obj in {type(obj): obj for obj in default_rbac_objects()}.values():
         created = await client.create(obj)
         twin = replace(obj, metadata=replace(obj.metadata, name="twin"))
-        await server.verbs.add_default_object(twin, loopback_user(), field_manager_for_user(loopback_user()))
+        await server.verbs.store_bootstrap_object(
+            twin, loopback_user(), field_manager_for_user(loopback_user())
+        )
         added = await client.get(type(obj), "twin", namespace=obj.metadata.namespace)
         own = {name: getattr(created.metadata, name) for name in ("name", "uid", "resource_version")}
         assert replace(added, metadata=replace(added.metadata, **own)) == created

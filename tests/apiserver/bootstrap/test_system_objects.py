@@ -86,13 +86,13 @@ async def test_other_api_servers_are_known_by_their_keys(store, clock):
         await session.start()
     one, other = ApiServerAddress(6443, "192.0.2.1"), ApiServerAddress(6443, "2001:db8::1")
     leases = [MasterLeases(store, session, own) for session, own in zip(sessions, (one, other), strict=True)]
-    assert await leases[0].register_and_list() == (one,)
-    assert await leases[1].register_and_list() == (one, other)
-    assert await MasterLeases(store, sessions[0], None).register_and_list() == (one, other)
+    assert await leases[0].ensure_lease_and_list_api_servers() == (one,)
+    assert await leases[1].ensure_lease_and_list_api_servers() == (one, other)
+    assert await MasterLeases(store, sessions[0], None).ensure_lease_and_list_api_servers() == (one, other)
     await store.put(PREFIX + b"192.0.2.7", b"k8s\0protobuf of another program")
     await store.delete_range(PREFIX + b"192.0.2.1:6443")
-    assert await leases[0].register_and_list() == (one, other)
+    assert await leases[0].ensure_lease_and_list_api_servers() == (one, other)
     await leases[0].release()
-    assert await leases[1].register_and_list() == (other,)
+    assert await leases[1].ensure_lease_and_list_api_servers() == (other,)
     for session in sessions:
         await session.aclose()

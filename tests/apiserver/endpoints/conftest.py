@@ -24,7 +24,7 @@ from kube.apiserver.endpoints.filters import FilterChain
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.paths import NonResourcePathHandler
-from kube.apiserver.endpoints.pods.connections import ConnectionHandler
+from kube.apiserver.endpoints.pods.connections import PodConnectHandler
 from kube.apiserver.endpoints.pods.kubelets import null_kubelet_finder
 from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
@@ -121,7 +121,7 @@ async def api(server, admission) -> AsyncIterator[Api]:
             backend,
             BodyReader(server.table),
             clock,
-            ConnectionHandler(
+            PodConnectHandler(
                 backend,
                 null_kubelet_finder,
                 KubeletPodPortResolver(pods, null_kubelet_finder, remote),

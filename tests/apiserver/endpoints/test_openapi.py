@@ -12,7 +12,7 @@ from kube.api.openapi.documents import OpenAPIDocumentBuilder
 from kube.api.releases.features import LATEST
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.aggregator.documents import ExtensionDocuments
+from kube.apiserver.aggregator.documents import ExtensionServerOpenAPIProvider
 from kube.apiserver.endpoints.openapi import OpenAPIHandler
 from kube.apiserver.http.messages import HttpRequest
 
@@ -20,7 +20,7 @@ from kube.apiserver.http.messages import HttpRequest
 @pytest.fixture(scope="module")
 def handler():
     return OpenAPIHandler(
-        OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionDocuments({})
+        OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionServerOpenAPIProvider({})
     )
 
 
@@ -66,7 +66,7 @@ def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
     )
     assert ask(
         OpenAPIHandler(
-            OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionDocuments({})
+            OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionServerOpenAPIProvider({})
         ),
         "/openapi/v3/version",
     )

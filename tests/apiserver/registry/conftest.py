@@ -47,7 +47,7 @@ class Calls:
     def __getattr__(self, name: str) -> Any:
         return getattr(self.rest, name)
 
-    async def default_and_track_fields(self, _ctx: Context, _old: Any, new: Any) -> Any:
+    async def set_defaults_and_managed_fields(self, _ctx: Context, _old: Any, new: Any) -> Any:
         return new
 
     async def build_list_options(self, _: Context) -> ListOptions:

@@ -320,7 +320,7 @@ class Ledger(Strategy):
         super().__init__(resource)
         self.log: list[str] = []
 
-    async def allocate_ips_and_ports(self, ctx, new, old, undo):
+    async def begin_create_or_update(self, ctx, new, old, undo):
         number = str(len(self.log))
 
         async def give_back():
@@ -423,7 +423,7 @@ async def test_objects_with_a_ttl_get_a_lease_with_each_write(server, store, ctx
 
 async def test_an_update_may_decline_to_delete(server, ctx, config_map):
     class Keeps(Strategy):
-        def has_non_finalizer_removal_block(self, obj):
+        def must_keep_even_without_finalizers(self, obj):
             return True
 
     store = server.install("configmaps", make=Keeps)

@@ -433,7 +433,9 @@ class TestTrouble:
         await fill("a")
         cacher._follower._stream.cancel()
         await fill("b")
-        cacher._follower._handle_batch(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
+        cacher._follower._apply_watch_batch_to_cache(
+            WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1))
+        )
         assert not cacher.ready
         await cacher.start()
         await fill("c")
@@ -448,7 +450,9 @@ class TestTrouble:
         await cacher.delete(key("a"))
         await fill("c")
         await store.compact(await store.current_revision())
-        cacher._follower._handle_batch(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
+        cacher._follower._apply_watch_batch_to_cache(
+            WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1))
+        )
         assert names(await cacher.get_list(ListOptions())) == ["b", "c"]
         assert sink.ends == [None]
 

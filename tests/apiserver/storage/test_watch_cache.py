@@ -15,7 +15,7 @@ from kube.apiserver.storage.watch_cache import (
     MAX_HISTORY_BYTES,
     MIN_HISTORY,
     CacheEvent,
-    SharedChangeWatchEvents,
+    LazyWatchEventsForChange,
     WatchCache,
 )
 
@@ -23,7 +23,7 @@ PREFIX = b"/registry/pods/"
 
 
 def select(cache, selection):
-    found, matches = cache.find_candidates(selection)
+    found, matches = cache.find_candidate_entries_by_index(selection)
     return [entry for entry in found if matches is None or matches(entry.object)]
 
 
@@ -191,22 +191,26 @@ class TestViews:
         ids=["enters", "stays", "leaves", "never there"],
     )
     def test_what_a_selector_sees_of_a_change(self, was, now, type_):
-        views = SharedChangeWatchEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        views = LazyWatchEventsForChange(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
         seen = views.get_filtered_event(
             lambda obj: was if obj.metadata.labels["app"] == "old" else now, was=True, now=True
         )
         assert (seen and seen.type) == type_
 
     def test_who_sees_the_same_shares_one_event(self):
-        views = SharedChangeWatchEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
-        assert views.event_for_selector_match(True, True) is views.event_for_selector_match(True, True)
-        assert views.event_for_selector_match(True, False) is views.event_for_selector_match(True, False)
+        views = LazyWatchEventsForChange(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        assert views.event_for_selector_transition(True, True) is views.event_for_selector_transition(
+            True, True
+        )
+        assert views.event_for_selector_transition(True, False) is views.event_for_selector_transition(
+            True, False
+        )
 
     @pytest.mark.parametrize("held", [NEW, None], ids=["left the selection", "is gone"])
     def test_a_deletion_shows_the_last_state_under_its_own_revision(self, held):
-        seen = SharedChangeWatchEvents(
+        seen = LazyWatchEventsForChange(
             CacheEvent(OLD.key, b"a", 9, entry=held, prev=OLD)
-        ).event_for_selector_match(True, False)
+        ).event_for_selector_transition(True, False)
         assert seen is not None
         assert seen.type == "DELETED"
         assert seen.entry.object.metadata.labels == {"app": "old"}

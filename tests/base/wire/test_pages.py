@@ -6,11 +6,11 @@ from http import HTTPStatus
 import pytest
 
 from kube.base.wire import pages
-from kube.base.wire.pages import TEXT, HttpPageResponse, SingleRequestHTTPProtocol
+from kube.base.wire.pages import TEXT, SimpleHttpResponse, SingleRequestHTTPProtocol
 
 
 def echo(method, target, reply):
-    reply(HttpPageResponse(HTTPStatus.OK, TEXT, f"{method} {target}".encode(), (("X-Own", "1"),)))
+    reply(SimpleHttpResponse(HTTPStatus.OK, TEXT, f"{method} {target}".encode(), (("X-Own", "1"),)))
 
 
 async def exchange(request: bytes) -> bytes:

@@ -15,7 +15,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from click.testing import CliRunner
 
-from kube.base.processes import process_identity
+from kube.base.processes import unique_process_id
 from kube.cli.main import kube
 from kube.testing import ShakeSetupError, shake
 from tests.e2e.harness import REPOSITORY
@@ -79,7 +79,7 @@ def running(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
 
 def wait_until_gone(pids: Path) -> None:
     deadline = time.monotonic() + 60
-    while left := [pid for pid in pids.read_text().split() if process_identity(int(pid))]:
+    while left := [pid for pid in pids.read_text().split() if unique_process_id(int(pid))]:
         assert time.monotonic() < deadline, left
         time.sleep(0.02)
 

@@ -56,7 +56,7 @@ def test_a_lease_that_was_given_up_may_be_taken_at_once():
     candidate = LeaseCandidateState("me", ElectionConfig())
     candidate.record_lease_read(lease("", duration=1, transitions=3), 100.0)
     assert candidate.can_acquire(100.0)
-    claim = candidate.build_acquire_spec(0.0)
+    claim = candidate.build_acquired_lease_spec(0.0)
     assert (claim.holder_identity, claim.lease_transitions) == ("me", 4)
     assert claim.acquire_time == claim.renew_time == "1970-01-01T00:00:00.000000Z"
     assert claim.lease_duration_seconds == 15
@@ -64,8 +64,8 @@ def test_a_lease_that_was_given_up_may_be_taken_at_once():
 
 def test_a_renewal_keeps_when_and_how_often_it_was_acquired():
     candidate = LeaseCandidateState("me", ElectionConfig())
-    candidate.record_lease_write(replace(lease("x"), spec=candidate.build_acquire_spec(5.0)), 100.0)
-    again = candidate.build_acquire_spec(7.0)
+    candidate.record_lease_write(replace(lease("x"), spec=candidate.build_acquired_lease_spec(5.0)), 100.0)
+    again = candidate.build_acquired_lease_spec(7.0)
     assert again.acquire_time == "1970-01-01T00:00:05.000000Z"
     assert again.renew_time == "1970-01-01T00:00:07.000000Z"
     assert again.lease_transitions == 0

@@ -13,7 +13,7 @@ from kube.controllers.deployment.revisions import (
     next_revision,
     templates_equal_ignoring_hash,
     with_replicas,
-    with_synced_revision,
+    with_updated_revision_annotations,
 )
 
 
@@ -83,16 +83,16 @@ def test_annotations_follow_the_deployment_but_for_its_own():
 
 
 def test_a_set_that_comes_back_keeps_its_revisions_in_its_history():
-    made = with_synced_revision(deployment(), old("web:1", 1), 3)
+    made = with_updated_revision_annotations(deployment(), old("web:1", 1), 3)
     assert made.metadata.annotations[REVISION_HISTORY] == "1"
-    again = with_synced_revision(deployment(), made, 5)
+    again = with_updated_revision_annotations(deployment(), made, 5)
     assert again.metadata.annotations == {REVISION: "5", REVISION_HISTORY: "1,3"}
 
 
 def test_what_is_up_to_date_is_left_alone():
     found = old("web:1", 3)
-    assert with_synced_revision(deployment(), found, 3) is found
-    assert with_synced_revision(deployment(), found, 2) is found
+    assert with_updated_revision_annotations(deployment(), found, 3) is found
+    assert with_updated_revision_annotations(deployment(), found, 2) is found
     right = with_replicas(found, 2, deployment())
     assert with_replicas(right, 2, deployment()) is right
 
@@ -100,7 +100,7 @@ def test_what_is_up_to_date_is_left_alone():
 def test_the_history_does_not_grow_without_bound():
     found = old("web:1", 1)
     for revision in range(1000, 2000):
-        found = with_synced_revision(deployment(), found, revision)
+        found = with_updated_revision_annotations(deployment(), found, revision)
     history = found.metadata.annotations[REVISION_HISTORY]
     assert len(history) <= 2000
     assert history.endswith("1998")

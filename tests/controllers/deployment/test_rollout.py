@@ -31,7 +31,7 @@ from kube.controllers.deployment.rollout import (
     is_new_replica_set_complete,
     is_scaling_event,
     plan_new_replica_set_scaling,
-    plan_old_scale_down,
+    plan_old_replica_set_scale_down,
     plan_scaling,
     plan_scaling_old_sets_to_zero,
 )
@@ -231,7 +231,7 @@ def test_grow_new(new, old, wanted):
     ],
 )
 def test_shrink_old(new, old, wanted):
-    assert plan_old_scale_down(deployment(10), new, old) == wanted
+    assert plan_old_replica_set_scale_down(deployment(10), new, old) == wanted
 
 
 def apply(wanted, sets, steps):
@@ -259,7 +259,7 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
     floor = replicas - max_unavailable(wanted)
     for _ in range(20 * replicas + 50):
         if not apply(wanted, sets, plan_new_replica_set_scaling(wanted, sets["n"], [sets["o"]])):
-            apply(wanted, sets, plan_old_scale_down(wanted, sets["n"], [sets["o"]]))
+            apply(wanted, sets, plan_old_replica_set_scale_down(wanted, sets["n"], [sets["o"]]))
         assert sum_spec_replicas(sets.values()) <= replicas + max_surge(wanted)
         sets = {name: with_available(each, each.status.available_replicas) for name, each in sets.items()}
         assert sum(each.status.available_replicas for each in sets.values()) >= floor
@@ -270,7 +270,7 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
     else:
         for _ in range(4 * replicas + 10):
             if not apply(wanted, sets, plan_new_replica_set_scaling(wanted, sets["n"], [sets["o"]])):
-                apply(wanted, sets, plan_old_scale_down(wanted, sets["n"], [sets["o"]]))
+                apply(wanted, sets, plan_old_replica_set_scale_down(wanted, sets["n"], [sets["o"]]))
             sets = {name: with_available(each, each.spec.replicas) for name, each in sets.items()}
     assert (sets["n"].spec.replicas, sets["o"].spec.replicas) == (replicas, 0)
 

@@ -4,7 +4,7 @@ from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.framework.interface import Watch
-from kube.controllers.framework.missed import FailedChangeRetrier
+from kube.controllers.framework.missed import WatchHandlerRetrier
 
 ROW = build_builtin_resource_table().get("", "v1", "configmaps")
 
@@ -18,7 +18,7 @@ class WatchesAllKinds:
 
 
 def test_nothing_stays_of_a_kind_that_is_no_longer_served():
-    changes = FailedChangeRetrier(WatchesAllKinds(), None, None)
+    changes = WatchHandlerRetrier(WatchesAllKinds(), None, None)
     changes.add_watch_for_new_kind(ROW)
     assert len(changes.watches) == 1
     changes.remove_watch(ROW)
@@ -27,7 +27,7 @@ def test_nothing_stays_of_a_kind_that_is_no_longer_served():
 
 async def test_a_missed_change_of_a_deleted_kind_does_not_reach_the_kind_that_is_defined_next():
     enqueued = []
-    changes = FailedChangeRetrier(WatchesAllKinds(), None, lambda key, _: enqueued.append(key))
+    changes = WatchHandlerRetrier(WatchesAllKinds(), None, lambda key, _: enqueued.append(key))
     key = changes.record_failed_change(
         changes.add_watch_for_new_kind(ROW),
         None,

@@ -15,15 +15,15 @@ def test_the_first_replacement_is_made_at_once_and_later_ones_after_growing_paus
     replacements = ReplacementBackoff(clock.monotonic)
     waits = []
     for _ in range(7):
-        waits.append(replacements.reserve_or_get_delay("default/web", "web-0"))
+        waits.append(replacements.reserve_replacement_or_get_delay("default/web", "web-0"))
         clock.advance(waits[-1])
         if waits[-1]:
-            assert replacements.reserve_or_get_delay("default/web", "web-0") == 0
+            assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == 0
     assert waits == [0, 1, 2, 4, 8, 10, 10]
-    assert replacements.reserve_or_get_delay("default/web", "web-1") == 0
+    assert replacements.reserve_replacement_or_get_delay("default/web", "web-1") == 0
     clock.advance(3 * REJECTED_BACKOFF.cap)
-    assert replacements.reserve_or_get_delay("default/web", "web-0") == 0
-    assert replacements.reserve_or_get_delay("default/web", "web-0") == REJECTED_BACKOFF.initial
+    assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == 0
+    assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == REJECTED_BACKOFF.initial
 
 
 OWNERS = {

@@ -6,7 +6,7 @@ from objects import template
 
 from kube.api.types.apps_v1 import StatefulSet, StatefulSetStatus
 from kube.controllers.framework.history import new_revision
-from kube.controllers.framework.template_hash import encode_with_name_alphabet, template_hash
+from kube.controllers.framework.template_hash import encode_to_name_safe_chars, template_hash
 
 
 @given(st.text("abcdefgh0123456789", max_size=20), st.none() | st.integers(0, 1000))
@@ -22,7 +22,7 @@ def test_collisions_and_templates_tell_apart():
 
 
 def test_the_encoding_keeps_the_length():
-    assert encode_with_name_alphabet("0123456789") == "456789bcdf"
+    assert encode_to_name_safe_chars("0123456789") == "456789bcdf"
 
 
 def test_a_stateful_sets_revision_has_the_same_name_before_and_after_its_first_status():

@@ -204,9 +204,9 @@ def test_owners_that_are_linked_one_by_one_are_the_same_in_the_end(history):
                     found = graph.observe_deletion(f"uid-{name}")
                 else:
                     found = see(graph, name, *map(reference, owners))
-            reported |= {*found, *(slow.link_next_owner_reference_batch(f"uid-{continued}") or ())}
+            reported |= {*found, *(slow.add_next_owner_refs_to_graph(f"uid-{continued}") or ())}
         for name in "abcde":
-            while (found := slow.link_next_owner_reference_batch(f"uid-{name}")) is not None:
+            while (found := slow.add_next_owner_refs_to_graph(f"uid-{name}")) is not None:
                 reported.update(found)
     assert list(slow.differences(at_once)) == []
     assert {uid for uid, node in slow.nodes.items() if node.virtual} <= reported

@@ -10,7 +10,7 @@ from kube.apimachinery.yaml import yaml_to_json
 from kube.base.chance import SeededRandom
 from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
 from kube.controllers.kwok.lifecycle import (
-    StageEvaluatedObject,
+    ObjectWithExpressionResults,
     StageLifecycle,
     apply_finalizer_changes,
     compute_stage_delay,
@@ -40,9 +40,9 @@ def stage(text: str, name: str = "s") -> Stage:
     return Stage(name, spec)
 
 
-def subject(lifecycle: StageLifecycle) -> StageEvaluatedObject:
+def subject(lifecycle: StageLifecycle) -> ObjectWithExpressionResults:
     encoded, queries = json.dumps(POD).encode(), lifecycle.queries
-    return StageEvaluatedObject(
+    return ObjectWithExpressionResults(
         encoded, queries.results_by_expression(evaluate_jq(queries.program, encoded)), CONDITIONS
     )
 

@@ -17,10 +17,10 @@ from kube.controllers.nodelifecycle.health import (
 )
 from kube.controllers.nodelifecycle.taints import (
     apply_taint_changes,
-    compute_immediate_taint_changes,
     compute_readiness_taint_changes,
     plan_no_execute_taints,
     plan_no_schedule_taints,
+    plan_unthrottled_taint_changes,
     write_taints,
 )
 from kube.controllers.nodelifecycle.zones import (
@@ -31,7 +31,7 @@ from kube.controllers.nodelifecycle.zones import (
     TokenBucket,
     ZoneHealthTracker,
     compute_zone_disruption_state,
-    update_zones,
+    update_zone_states_and_rates,
 )
 
 NOW = "2026-01-01T00:01:00Z"
@@ -156,8 +156,8 @@ def test_no_execute_taints_exclude_each_other(held, ready, add, remove):
 
 def test_a_node_that_is_ready_again_loses_both_taints_together():
     both = tuple(Taint(key=NOT_READY, effect=effect) for effect in ("NoSchedule", "NoExecute"))
-    assert compute_immediate_taint_changes(node(condition(), taints=both)) == ((), both)
-    assert compute_immediate_taint_changes(node(condition(status="False"), taints=both)) == ((), ())
+    assert plan_unthrottled_taint_changes(node(condition(), taints=both)) == ((), both)
+    assert plan_unthrottled_taint_changes(node(condition(status="False"), taints=both)) == ((), ())
 
 
 async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
@@ -240,11 +240,11 @@ def test_a_limiter_never_gives_more_than_its_rate(steps, rate):
 def test_when_everything_looks_dead_nothing_is():
     zones = {"a": ZoneHealthTracker(EvictionRates(), 0.0), "b": ZoneHealthTracker(EvictionRates(), 0.0)}
     fine, dead = [True, True], [False, False]
-    assert not update_zones(zones, {"a": fine, "b": dead}, EvictionRates(), 0.0).entered_full
+    assert not update_zone_states_and_rates(zones, {"a": fine, "b": dead}, EvictionRates(), 0.0).entered_full
     assert zones["b"].limiter.rate == 0.1
-    assert update_zones(zones, {"a": dead, "b": dead}, EvictionRates(), 1.0).entered_full
+    assert update_zone_states_and_rates(zones, {"a": dead, "b": dead}, EvictionRates(), 1.0).entered_full
     assert [zone.limiter.rate for zone in zones.values()] == [0.0, 0.0]
-    assert not update_zones(zones, {"a": dead, "b": dead}, EvictionRates(), 2.0).entered_full
-    verdict = update_zones(zones, {"a": fine, "b": dead}, EvictionRates(), 3.0)
+    assert not update_zone_states_and_rates(zones, {"a": dead, "b": dead}, EvictionRates(), 2.0).entered_full
+    verdict = update_zone_states_and_rates(zones, {"a": fine, "b": dead}, EvictionRates(), 3.0)
     assert (verdict.entered_full, verdict.left_full) == (False, True)
     assert [zone.limiter.rate for zone in zones.values()] == [0.1, 0.1]

@@ -103,7 +103,7 @@ async def node(real_node, tmp_path):
     pytest.importorskip("grpc")
     from kube.cri.containerd.engine import find_missing_executables
     from kube.cri.containerd.node import ContainerdNode
-    from kube.cri.machine import MachineError
+    from kube.cri.machine import NodeCommandError
     from kube.cri.network.node_network import NodeNetwork
 
     if not is_root():
@@ -120,7 +120,7 @@ async def node(real_node, tmp_path):
     try:
         await network.start()
         await node.start()
-    except MachineError as error:
+    except NodeCommandError as error:
         await network.close()
         refuse(error)
     try:

@@ -7,7 +7,7 @@ pytest.importorskip("grpc")
 from kube.cri.containerd.client import CRICallError
 from kube.cri.containerd.events import RELIST_SECONDS, ContainerEvents
 from kube.cri.containerd.fields import Container
-from kube.cri.containerd.messages import encode, encode_fields
+from kube.cri.containerd.messages import encode, encode_positional_protobuf_message
 from kube.cri.interface import ContainerEvent, ContainerState, EventType
 from tests.clock import FakeClock
 from tests.store.waiting import until
@@ -20,7 +20,9 @@ class Client:
         self.containers = ["old"]
 
     async def call(self, _):
-        return encode_fields([Container(each, ContainerState.RUNNING, 1.0, {}) for each in self.containers])
+        return encode_positional_protobuf_message(
+            [Container(each, ContainerState.RUNNING, 1.0, {}) for each in self.containers]
+        )
 
     async def stream(self, _):
         for type_ in (EventType.STOPPED, EventType.DELETED) if "old" in self.containers else ():

@@ -3,7 +3,12 @@
 import pytest
 
 from kube.cri.containerd.fields import StatusResponse
-from kube.cri.containerd.messages import decode, decode_first_field, encode, encode_fields
+from kube.cri.containerd.messages import (
+    decode,
+    decode_first_protobuf_field,
+    encode,
+    encode_positional_protobuf_message,
+)
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -46,7 +51,7 @@ def test_the_environment_and_the_stop_signal():
 
 
 def test_bytes_that_are_not_utf_8_are_replaced():
-    assert encode_fields("k\udcff") == encode_fields("k\ufffd")
+    assert encode_positional_protobuf_message("k\udcff") == encode_positional_protobuf_message("k\ufffd")
 
 
 def test_a_status_survives():
@@ -66,9 +71,12 @@ def test_a_status_survives():
 
 
 def test_a_pod_has_all_of_its_addresses():
-    network = encode_fields("10.0.0.2", [("fd00::2",)])
+    network = encode_positional_protobuf_message("10.0.0.2", [("fd00::2",)])
     data = (
-        encode_fields("s1", encode_fields(None, "uid"), 1, None) + b"\x2a" + bytes([len(network)]) + network
+        encode_positional_protobuf_message("s1", encode_positional_protobuf_message(None, "uid"), 1, None)
+        + b"\x2a"
+        + bytes([len(network)])
+        + network
     )
     found = decode(PodSandboxStatus, data)
     assert (found.id, found.uid, found.state) == ("s1", "uid", SandboxState.NOT_READY)
@@ -83,7 +91,7 @@ def test_numbers_may_be_packed():
 @pytest.mark.parametrize("data", [b"\x0a\x05ab", b"\x08\x01", b"\xff"])
 def test_other_bytes_are_refused(data):
     with pytest.raises(ValueError):
-        decode_first_field(str, data)
+        decode_first_protobuf_field(str, data)
 
 
 def test_runtimes_say_which_handlers_have_user_namespaces():

@@ -153,7 +153,7 @@ async def test_layers_stay_as_long_as_an_image_or_container_needs_them(front, st
     await store.remove_image(ImageSpec(first.id))
     assert await store.image_status(ImageSpec(first.id)) is None
     assert settings.exists()
-    await store.release_rootfs_for_holder("container-1")
+    await store.release_container_rootfs("container-1")
     assert not settings.exists()
     assert base.exists()
     await store.remove_image(ImageSpec(f"{front.address}/app:2"))

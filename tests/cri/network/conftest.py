@@ -58,7 +58,7 @@ class Hosts:
 
 @pytest.fixture
 async def hosts(real_node, tmp_path):
-    from kube.cri.machine import MachineError, NodeLinuxNamespaces
+    from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
     from kube.cri.network.node_network import NodeNetwork
     from kube.cri.network.pod_network import PodNetwork
 
@@ -83,6 +83,6 @@ async def hosts(real_node, tmp_path):
                 machines.append(machine)
                 networks.append(network)
                 ips.append(node_ips)
-        except MachineError as error:
+        except NodeCommandError as error:
             refuse(error)
         yield Hosts(between, machines, networks, ips, stack)

@@ -58,7 +58,7 @@ class BusyboxImages:
         self.holders.add(holder)
         return ImageRoot(ImageConfig(cmd=("sleep", "100"), env=("COLOR=blue",)), tuple(self.layers))
 
-    async def release_rootfs_for_holder(self, holder):
+    async def release_container_rootfs(self, holder):
         self.holders.discard(holder)
 
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kube.cri.oci.raw_bytes import wrap_in_byte_decoding_shell
+from kube.cri.oci.raw_bytes import wrap_in_shell_for_non_utf8_bytes
 
 ALL = bytes(range(1, 256)) + b" '\"$(false) %s \\n \xc3\xa9\n\n"
 
@@ -15,7 +15,7 @@ ALL = bytes(range(1, 256)) + b" '\"$(false) %s \\n \xc3\xa9\n\n"
 def test_a_shell_restores_every_byte():
     text = ALL.decode("utf-8", "surrogateescape")
     command = ["/bin/sh", "-c", 'printf %s "$KEY|$0|$PLAIN|$KUBE_RAW_BYTES"', text]
-    process = wrap_in_byte_decoding_shell(
+    process = wrap_in_shell_for_non_utf8_bytes(
         {"args": command, "env": [f"KEY={text}", "PLAIN=é", f"PATH={os.defpath}"]}
     )
     arguments = [each.encode() for each in process["args"]]  # which fails for surrogates
@@ -26,4 +26,4 @@ def test_a_shell_restores_every_byte():
 
 def test_no_shell_gets_a_variable_that_it_may_drop():
     process = {"args": ["true"], "env": ["KEY=\udcff", "discovery.type=single-node"]}
-    assert wrap_in_byte_decoding_shell(process) == process
+    assert wrap_in_shell_for_non_utf8_bytes(process) == process

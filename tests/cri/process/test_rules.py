@@ -3,7 +3,7 @@
 import pytest
 
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
-from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.process.containers import build_program_config
 from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.rules import ImageRule, find_image_rule, parse_rule_shorthand
@@ -89,4 +89,4 @@ def test_a_pod_decides_about_arguments_but_not_about_the_program():
 
 
 def test_containers_see_the_disks_of_the_host():
-    assert find_data_mount_points(MOUNTS) == ("/srv", "/mnt/with space")
+    assert find_disk_mount_points(MOUNTS) == ("/srv", "/mnt/with space")

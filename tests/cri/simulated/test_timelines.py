@@ -4,11 +4,11 @@ from math import inf
 
 import pytest
 
-from kube.cri.simulated.annotation_values import parse_whole_quantity
+from kube.cri.simulated.annotation_values import parse_quantity_as_integer
 from kube.cri.simulated.timelines import NumericTimeline, Phase, parse_timeline
 
-RAMP = parse_timeline("10 for 10s, 10..30 for 10s, 5", parse_whole_quantity)
-SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_whole_quantity)
+RAMP = parse_timeline("10 for 10s, 10..30 for 10s, 5", parse_quantity_as_integer)
+SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_quantity_as_integer)
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_whole_quantity)
         (SQUARE, 2.5, 3, 3.5),
         (SQUARE, 3, 1, 5),
         (SQUARE, 3001, 1, 5001),
-        (parse_timeline("1..3 for 2s", parse_whole_quantity), 4, 3, 10),
+        (parse_timeline("1..3 for 2s", parse_quantity_as_integer), 4, 3, 10),
     ],
 )
 def test_values_and_their_sums(timeline, age, value, total):
@@ -37,7 +37,7 @@ def test_when_a_value_exceeds_a_limit(limit, age):
 
 def test_phases_have_the_form_of_texts():
     assert parse_timeline(
-        f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", parse_whole_quantity
+        f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", parse_quantity_as_integer
     ) == NumericTimeline((Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True)
 
 
@@ -46,4 +46,4 @@ def test_phases_have_the_form_of_texts():
 )
 def test_what_is_no_timeline(text):
     with pytest.raises(ValueError):  # the callers write the message
-        parse_timeline(text, parse_whole_quantity)
+        parse_timeline(text, parse_quantity_as_integer)

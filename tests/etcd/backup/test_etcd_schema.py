@@ -14,7 +14,7 @@ from kube.etcd.backup.etcd_schema import (
     SchemaError,
     build_buckets,
     parse_revision_key,
-    read_state,
+    read_etcd_state,
     sort_incrementally,
 )
 from kube.etcd.backup.key_values import encode_int_field, encode_key_value
@@ -61,7 +61,7 @@ def buckets(state: StateSnapshot) -> Contents:
 
 
 def state_of(contents: Contents) -> StateSnapshot:
-    return read_state(BoltDatabase(memoryview(written(contents)))).state
+    return read_etcd_state(BoltDatabase(memoryview(written(contents)))).state
 
 
 def machine() -> StateMachine:
@@ -280,7 +280,7 @@ def test_users_are_counted() -> None:
             b"authUsers": {b"root": b"\x0a", b"bob": b"\x0a"},
             b"authRoles": {b"root": b"\x0a"},
         }
-        return read_state(BoltDatabase(memoryview(written(contents)))).users
+        return read_etcd_state(BoltDatabase(memoryview(written(contents)))).users
 
     assert users({b"authEnabled": b"\x01"}) == AuthSummary(enabled=True, users=2, roles=1)
     assert users({b"authEnabled": b"\0"}) == AuthSummary(enabled=False, users=2, roles=1)
@@ -344,7 +344,7 @@ def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]])
         place = 12_288 + at % (len(data) - 12_288)
         data[place : place + len(value)] = value
     try:
-        found = read_state(BoltDatabase(memoryview(data)))
+        found = read_etcd_state(BoltDatabase(memoryview(data)))
     except (CorruptFileError, SchemaError):
         return
     StateMachine.restore(found.state, lambda: 0.0)

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from kube.base.wire.protowire import WireError, to_signed
 from kube.etcd.backup.key_values import (
-    decode_fields,
     decode_key_value,
+    decode_protobuf_fields,
     encode_int_field,
     encode_key_value,
     encoded_key_value_size,
@@ -52,14 +52,14 @@ def test_an_alarm_is_as_protobuf_writes_it(member: int, kind: int) -> None:
 
     theirs = messages.AlarmMember(memberID=member, alarm=kind).SerializeToString(deterministic=True)
     assert encode_int_field(1, member) + encode_int_field(2, kind) == theirs
-    fields = decode_fields(theirs)
+    fields = decode_protobuf_fields(theirs)
     assert (get_int_field(fields, 1), get_int_field(fields, 2)) == (member, kind)
 
 
 @given(INT64)
 def test_a_varint_has_the_size_that_was_promised(number: int) -> None:
     assert len(varint(number)) == varint_size(number)
-    assert to_signed(get_int_field(decode_fields(b"\x08" + varint(number)), 1)) == number
+    assert to_signed(get_int_field(decode_protobuf_fields(b"\x08" + varint(number)), 1)) == number
 
 
 def test_unknown_fields_are_ignored_and_the_last_value_of_a_field_counts() -> None:
@@ -82,7 +82,7 @@ MALFORMED = {
 @pytest.mark.parametrize("data", MALFORMED.values(), ids=MALFORMED)
 def test_invalid_messages_are_refused(data: bytes) -> None:
     with pytest.raises(WireError):
-        decode_fields(data)
+        decode_protobuf_fields(data)
 
 
 @pytest.mark.parametrize("data", [b"\x08\x01", b"\x1a\x01x", b"\x28\x01", b"\x32\x00"])
@@ -95,7 +95,7 @@ def test_a_field_of_another_kind_is_refused(data: bytes) -> None:
 @given(st.binary(max_size=60))
 def test_any_bytes_are_read_or_refused(data: bytes) -> None:
     try:
-        fields = decode_fields(data)
+        fields = decode_protobuf_fields(data)
     except WireError:
         return
     assert all(

@@ -13,7 +13,7 @@ from kube.actors.store_member import StoreMember
 from kube.base.chance import SeededRandom
 from kube.base.clock import StallTolerantClock, SystemClock
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
+from kube.etcd.member.standalone import MemberClientRequestHandler, create_memory_storage
 from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
@@ -117,7 +117,7 @@ class World:
     ) -> StandaloneStore:
         config = StoreConfig(tick=0.01, **options)
         network = HubNetwork(self.hub, member)
-        front = StandaloneFrontend(
+        front = MemberClientRequestHandler(
             config,
             self.guard,
             random.Random(seed or member),

@@ -18,7 +18,7 @@ from kube.store.errors import (
     MemberNotLearnerError,
     NoLeaderError,
     NoSpaceError,
-    NotEnoughStartedError,
+    NotEnoughStartedMembersError,
     NotLeaderError,
     PeerURLExistsError,
     RequestTimeoutError,
@@ -352,7 +352,7 @@ async def test_leadership_stays_if_all_disks_are_full(three: World, monkeypatch:
     await until(lambda: stores[0].front._member.raft.term > term)
     for _ in range(100):
         for store in stores:
-            store.front._after_timeout_sweep()
+            store.front._after_request_timeout_check()
         await asyncio.sleep(0)
     assert stores[0].front._member.raft.term - term <= len(stores)
 
@@ -434,7 +434,7 @@ async def test_a_change_that_the_members_could_not_survive_is_refused(three: Wor
         await leader.remove_member(follower.member_id)
     await leader.remove_member(other.member_id)  # that member is already down
     await leader.add_member(("http://127.0.0.1:9",))
-    with pytest.raises((NotEnoughStartedError, UnhealthyClusterError)):
+    with pytest.raises((NotEnoughStartedMembersError, UnhealthyClusterError)):
         await leader.add_member(("http://127.0.0.1:10",))
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
+from kube.etcd.member.standalone import MemberClientRequestHandler, create_memory_storage
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import CorruptError
@@ -57,7 +57,7 @@ class World:
         inboxes: dict[int, Callable[[Any], bool]] = {}
         config = StoreConfig(replicas=1, tick=0.02, corrupt_check=60.0)
         self.fronts = {
-            number: StandaloneFrontend(
+            number: MemberClientRequestHandler(
                 config,
                 self.clock,
                 random.Random(number),
@@ -95,7 +95,7 @@ class World:
                 for member in self.members.values():
                     member.handle([Tick()])
 
-    async def leader(self) -> StandaloneFrontend:
+    async def leader(self) -> MemberClientRequestHandler:
         for _ in range(100):
             await self.settle(1)
             for front in self.fronts.values():
@@ -120,11 +120,11 @@ def damage(member: Member) -> None:
     kv.changes.tail[:] = [damaged if each.key == b"k" else each for each in kv.changes.tail]
 
 
-def store_of(front: StandaloneFrontend) -> LocalStore:
+def store_of(front: MemberClientRequestHandler) -> LocalStore:
     return LocalStore(front.config, FakeClock(), random.Random(1), front=front)
 
 
-async def wrote(world: World) -> StandaloneFrontend:
+async def wrote(world: World) -> MemberClientRequestHandler:
     leader = await world.leader()
     put = asyncio.ensure_future(store_of(leader).put(b"k", b"v"))
     await world.settle(10)

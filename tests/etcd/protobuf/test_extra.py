@@ -4,11 +4,13 @@ import sys
 
 import pytest
 
-from kube.etcd.protobuf.extra import MissingExtraError, require_etcd_extra
+from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
 
 
 @pytest.mark.parametrize(("module", "package"), [("google.protobuf", "protobuf"), ("grpc.aio", "grpcio")])
 def test_the_command_is_named(monkeypatch: pytest.MonkeyPatch, module: str, package: str) -> None:
     monkeypatch.setitem(sys.modules, module, None)
-    with pytest.raises(MissingExtraError, match=rf"needs {package}: .*pip install .*grpcio protobuf$"):
-        require_etcd_extra()
+    with pytest.raises(
+        MissingGrpcDependencyError, match=rf"needs {package}: .*pip install .*grpcio protobuf$"
+    ):
+        require_grpc_dependencies()

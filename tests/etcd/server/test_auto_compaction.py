@@ -6,7 +6,11 @@ import random
 import pytest
 
 from kube.base.tasks import TaskOwner
-from kube.etcd.server.auto_compaction import REVISION_PERIOD, compact_periodically, compact_revisions
+from kube.etcd.server.auto_compaction import (
+    REVISION_PERIOD,
+    compact_periodically,
+    run_revision_compaction_loop,
+)
 from kube.store.errors import CompactedError, StoppedError
 from kube.store.kv import StoreStatus
 from tests.clock import FakeClock
@@ -60,7 +64,7 @@ async def test_by_age(period: int) -> None:
 async def test_by_revisions() -> None:
     history, clock = History(), FakeClock()
     async with TaskOwner("test") as tasks:
-        tasks.start(compact_revisions(history, clock, 100), name="compaction")
+        tasks.start(run_revision_compaction_loop(history, clock, 100), name="compaction")
         await live(history, clock, int(REVISION_PERIOD) * 2 + 10)
     assert history.compacted == [201, 501]
 
@@ -68,7 +72,7 @@ async def test_by_revisions() -> None:
 async def test_a_store_without_writes_is_not_compacted() -> None:
     history, clock = History(), FakeClock()
     async with TaskOwner("test") as tasks:
-        tasks.start(compact_revisions(history, clock, 100), name="compaction")
+        tasks.start(run_revision_compaction_loop(history, clock, 100), name="compaction")
         await live(history, clock, 700, writes=0)
     assert not history.compacted
 
@@ -77,7 +81,7 @@ async def test_compaction_continues_if_another_member_was_first() -> None:
     history, clock = History(), FakeClock()
     history.rival = 250
     async with TaskOwner("test") as tasks:
-        tasks.start(compact_revisions(history, clock, 100), name="compaction")
+        tasks.start(run_revision_compaction_loop(history, clock, 100), name="compaction")
         await live(history, clock, int(REVISION_PERIOD) * 2 + 10)
     assert history.compacted == [501]
 
@@ -103,7 +107,7 @@ async def test_it_continues_after_a_failure(mode: str) -> None:
     compaction = (
         compact_periodically(history, clock, 60.0)
         if mode == "periodic"
-        else compact_revisions(history, clock, 50)
+        else run_revision_compaction_loop(history, clock, 50)
     )
     async with TaskOwner("test") as tasks:
         tasks.start(compaction, name="compaction")

@@ -10,7 +10,7 @@ from kube.cri.simulated.behaviour import KEYS, POD_LEVEL_KEYS, PREFIX
 from kube.cri.simulated.distributions import Exponential, Weighted
 from kube.cri.simulated.scripts import Script
 from kube.cri.simulated.timelines import Phase
-from kube.kubelet.simulated.pod_rules import PodRule, build_script_annotations
+from kube.kubelet.simulated.pod_rules import PodRule, build_simulation_annotations
 
 SLOW = Script(run_time="5m")
 
@@ -31,7 +31,7 @@ def pod(annotations=None, owner=("ReplicaSet", "web-5d")) -> Pod:
 def script(*rules, seed=None, **more):
     return {
         key.removeprefix(PREFIX): text
-        for key, text in build_script_annotations(pod(**more), rules, seed).items()
+        for key, text in build_simulation_annotations(pod(**more), rules, seed).items()
     }
 
 
@@ -110,5 +110,5 @@ def test_mistakes_name_the_field():
 def test_the_use_of_resources_that_kwoks_annotations_give_stays():
     metadata = ObjectMeta(name="web", annotations={"kwok.x-k8s.io/usage-cpu": "250m"})
     rule = PodRule(script=Script(cpu_usage=2, memory_usage="1Gi"))
-    found = build_script_annotations(Pod(metadata=metadata), (rule,), None)
+    found = build_simulation_annotations(Pod(metadata=metadata), (rule,), None)
     assert (found[f"{PREFIX}cpu-usage"], found[f"{PREFIX}memory-usage"]) == ("250m", "1Gi")

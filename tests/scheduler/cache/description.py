@@ -9,7 +9,7 @@ def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
     """A free row has a description, too."""
     node = columns.nodes[row]
     amounts = {
-        name: columns.resources.live_allocatable_and_requested(name) for name in columns.resources.names()
+        name: columns.resources.allocatable_and_requested_views(name) for name in columns.resources.names()
     }
     labels = columns.labels.labels_on_node(row)
 
@@ -35,13 +35,13 @@ def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
         "labels": labels,
         "miscoded labels": {
             key: value
-            for key, value in columns.labels.labels_from_columns(row).items()
+            for key, value in columns.labels.read_node_labels_from_arrays(row).items()
             if labels.get(key) != value
         },
         "host ports": columns.ports.port_counts_on_node(row),
         "images": columns.images.image_names_on_node(row),
         "pod groups": columns.groups.pod_counts_on_node(row),
-        "affinity terms": columns.affinity.term_pod_counts_on_node(row),
+        "affinity terms": columns.affinity.count_pods_per_term_set_on_node(row),
         "pods with volumes": set(columns.volumes.pods.get(row, ())),
     }
 

@@ -42,7 +42,7 @@ def test_a_confirmed_pod_is_not_counted_twice_and_cannot_be_forgotten(cache):
 
 @pytest.mark.parametrize(("size", "is_kept"), [(100, True), (100_000, False)])
 def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept):
-    each, position = bound(pod(image="x" * size), "a"), cache.columns.log_position
+    each, position = bound(pod(image="x" * size), "a"), cache.columns.change_log_position
     cache.put_pod(each)
     cache.remove_pod(each.metadata.uid)
     assert (cache.columns.changes_since_log_position(position) is not None) is is_kept
@@ -77,7 +77,7 @@ def test_rows_are_reused_and_empty(cache):
     assert cache.columns.row_of["c"] == row
     assert cpu(cache, "c") == 0
     assert cache.columns.pod_count[row] == 0
-    assert not cache.columns.ports.conflicting_columns(("0.0.0.0", "TCP", 80))
+    assert not cache.columns.ports.conflicting_port_counts_by_node(("0.0.0.0", "TCP", 80))
 
 
 def test_columns_grow_and_keep_what_they_hold(cache):
@@ -106,7 +106,7 @@ def test_sums_of_the_largest_amounts_come_back(cache):
 
     def columns():
         names = ("cpu", "memory", "example.com/x")
-        used = [cache.columns.resources.live_allocatable_and_requested(name)[1][row] for name in names]
+        used = [cache.columns.resources.allocatable_and_requested_views(name)[1][row] for name in names]
         return [*used, cache.columns.non_zero_cpu.item(row), cache.columns.non_zero_memory.item(row)]
 
     for each in (*huge, small):

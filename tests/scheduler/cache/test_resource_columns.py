@@ -48,16 +48,16 @@ def test_amounts_stay_when_a_resource_gets_columns():
     resources.add_requested(OWN, 5, 3)
     resources.add_requested(OWN, 6, 1)
     before = [
-        resources.live_allocatable_and_requested(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
+        resources.allocatable_and_requested_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
     ]
     assert resources.ensure_dense_columns(OWN)
     assert not resources.ensure_dense_columns(OWN)
     resources.grow(128)
     assert [
-        resources.live_allocatable_and_requested(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
+        resources.allocatable_and_requested_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
     ] == before
     resources.set_allocatable(5, (OWN,), {})
-    assert resources.live_allocatable_and_requested(OWN)[0][5] == 0
+    assert resources.allocatable_and_requested_views(OWN)[0][5] == 0
 
 
 @pytest.mark.parametrize("owners", [1, 60])

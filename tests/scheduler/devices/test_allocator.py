@@ -53,7 +53,7 @@ class Machine:
         results = []
         for claim, of_claim, devices in zip(claims, requests, found, strict=True):
             result = build_allocation_result(claim, of_claim, devices, "n", random.Random(1))
-            self.allocator.allocated.add_in_flight(claim.metadata.uid, result)
+            self.allocator.allocated.add_in_flight_allocation(claim.metadata.uid, result)
             results.append([(each.request, each.device) for each in result.devices.results])
         return results
 
@@ -111,7 +111,7 @@ def test_claims_take_devices_in_order_until_none_is_left():
     assert machine.give(device_claim("1", request())) == [[("one", "a")]]
     assert machine.give(device_claim("2", request(count=2))) == [[("one", "b"), ("one", "c")]]
     assert machine.give(device_claim("3", request())) is None
-    machine.allocator.allocated.release_in_flight("uid-1")
+    machine.allocator.allocated.release_in_flight_allocation("uid-1")
     assert machine.give(device_claim("3", request())) == [[("one", "a")]]
 
 
@@ -169,7 +169,7 @@ def test_partitions_share_the_counters_of_their_device():
     )
     assert machine.give(device_claim("1", request())) == [[("one", "whole")]]
     assert machine.give(device_claim("2", request())) is None
-    machine.allocator.allocated.release_in_flight("uid-1")
+    machine.allocator.allocated.release_in_flight_allocation("uid-1")
     assert machine.give(device_claim("2", request(count=2))) == [[("one", "a"), ("one", "b")]]
     assert machine.give(device_claim("3", request())) is None
 
@@ -187,7 +187,7 @@ def test_claims_share_the_capacity_of_a_device_that_allows_it():
     assert machine.give(wanting("2", "4Gi")) is not None
     assert machine.give(wanting("3", "")) is None
     assert machine.allocator.allocated.consumed_capacity((DRIVER, "n", "a")) == {"memory": 8 * 2**30 * 10**9}
-    machine.allocator.allocated.release_in_flight("uid-2")
+    machine.allocator.allocated.release_in_flight_allocation("uid-2")
     assert machine.give(wanting("3", ""), wanting("4", ""), wanting("5", ""), wanting("6", ""))
     assert machine.give(wanting("7", "")) is None
 
@@ -246,7 +246,7 @@ def test_a_claim_for_all_devices_waits_until_each_has_enough_left():
     assert machine.give(sharing("1", "3")) == [[("one", "a")]]
     everything = sharing("2", "2", count=0, allocation_mode="All")
     assert machine.give(everything) is None
-    machine.allocator.allocated.release_in_flight("uid-1")
+    machine.allocator.allocated.release_in_flight_allocation("uid-1")
     assert machine.give(everything) == [[("one", "a"), ("one", "b")]]
 
 

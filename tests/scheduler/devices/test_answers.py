@@ -207,7 +207,7 @@ def test_a_pod_costs_what_it_can_use():
         result = DeviceRequestAllocationResult(
             request="one", driver=DRIVER, pool=chosen.device.id[1], device="whole-0"
         )
-        allocated.add_in_flight(
+        allocated.add_in_flight_allocation(
             str(number), AllocationResult(devices=DeviceAllocationResult(results=(result,)))
         )
 
@@ -265,5 +265,5 @@ def test_a_log_that_is_full_says_what_it_has_forgotten(monkeypatch):
     log = change_log.ChangeLog()
     for name in ("a", "b", "a", "c", "d"):
         log.record_changed_key(name)
-    assert [log.is_complete_since(position) for position in range(5)] == [False, False, False, True, True]
+    assert [log.has_all_changes_since(position) for position in range(5)] == [False, False, False, True, True]
     assert list(log.keys_changed_since(3)) == ["d", "c"]

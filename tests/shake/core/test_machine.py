@@ -7,11 +7,11 @@ from msgspec.structs import replace
 
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.machine import (
+    OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
     TrialPhase,
     TrialStateMachine,
-    TrialTickObservation,
     TrialTimeouts,
 )
 from kube.shake.core.names import GeneratedNameNormalizer
@@ -26,7 +26,7 @@ def wait(
 ) -> tuple[TrialCommand, int]:
     """The next command, and the seconds until it comes."""
     ticks = 0
-    while (command := machine.advance(TrialTickObservation(**seen))) is TrialCommand.WAIT:
+    while (command := machine.advance(OperatorAndTestStatus(**seen))) is TrialCommand.WAIT:
         machine.tick(changes, is_busy=is_busy)
         ticks += 1
     return command, round(ticks * machine.tick_seconds)
@@ -101,7 +101,7 @@ def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
     injection.start_holding_watch_events("Pod")
     injection.hidden = ObjectRef("Pod", "", "a")
     for _ in range(50):
-        machine.advance(TrialTickObservation())
+        machine.advance(OperatorAndTestStatus())
         machine.tick(0, is_busy=False)
     with pytest.raises(RunFailedError, match="gives up"):
         wait(machine, test_ending="exit status 1")
@@ -110,7 +110,7 @@ def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
 def test_a_test_may_take_ten_timeouts_while_the_cluster_changes() -> None:
     machine, _ = in_test()
     for tick in range(5990):
-        assert machine.advance(TrialTickObservation()) is TrialCommand.WAIT
+        assert machine.advance(OperatorAndTestStatus()) is TrialCommand.WAIT
         machine.tick(tick // 100, is_busy=False)
     with pytest.raises(RunFailedError, match="stopped after 600 s"):
         wait(machine)

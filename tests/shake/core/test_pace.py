@@ -5,7 +5,11 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.pace import OperatorTimingMeter, drop_premature_runs, estimate_pending_timer_seconds
+from kube.shake.core.pace import (
+    OperatorTimingMeter,
+    drop_runs_that_ended_too_early,
+    estimate_pending_timer_seconds,
+)
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 
@@ -56,7 +60,7 @@ def test_runs_that_have_not_waited_long_enough_are_dropped(
     paces: list[tuple[int, int]], kept: list[int]
 ) -> None:
     runs = [RecordedRun(pace=OperatorTiming(start=start, period=period)) for start, period in paces]
-    assert drop_premature_runs(runs, 2.0) == [runs[at] for at in kept]
+    assert drop_runs_that_ended_too_early(runs, 2.0) == [runs[at] for at in kept]
 
 
 PLACED = {"nodeName": "n", "containers": [{"readinessProbe": {"initialDelaySeconds": 20}}]}

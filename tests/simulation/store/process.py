@@ -15,7 +15,7 @@ from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import StandaloneFrontend
+from kube.etcd.member.standalone import MemberClientRequestHandler
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, Tick
 from kube.store.raft.messages import Snapshot
@@ -134,7 +134,7 @@ class Process:
         if isinstance(network, Fabric):
             config = replace(world.config, replicas=1)  # of this process
             endpoint = network.endpoint(self.number)
-            front = StandaloneFrontend(
+            front = MemberClientRequestHandler(
                 config,
                 self.clock,
                 chance.fork("store"),

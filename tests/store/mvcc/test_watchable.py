@@ -134,7 +134,7 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
             watch = world.store.watch(*first, start, filters, recorder, patient=patient)
             watches.append([watch, recorder, first, start, filters, None])
         elif kind == "pump":
-            world.store.serve_deferred_watches(first)
+            world.store.deliver_postponed_watch_events(first)
         elif kind == "catch up all":
             patch.setattr(watchable, "MAX_UNINDEXED_CHANGES", first)
             world.store.catch_up_unsynced_watches([watch for watch, *_ in watches])
@@ -155,7 +155,7 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
                 world.store.cancel(watch)
                 watches[first][5] = len(watches[first][1].batches)
     world.store.deliver_collected_events()
-    while world.store.serve_deferred_watches(3):
+    while world.store.deliver_postponed_watch_events(3):
         pass
     for watch, recorder, (key, end), start, filters, cancelled in watches:
         check_batches(recorder, start)
@@ -409,7 +409,7 @@ def test_many_watches_are_served_in_portions_and_urgent_ones_immediately() -> No
     served = []
     more = True
     while more:
-        more = world.store.serve_deferred_watches(80)
+        more = world.store.deliver_postponed_watch_events(80)
         served.append(sum(len(recorder.batches) for recorder in recorders))
     assert served == [80, 160, 200]
 
@@ -418,10 +418,10 @@ def test_events_that_come_while_many_watches_are_served_reach_all_in_one_batch()
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.serve_deferred_watches(30)
+    world.store.deliver_postponed_watch_events(30)
     for value in (b"2", b"3"):
         world.write([(b"a", value)])
-    while world.store.serve_deferred_watches(30):
+    while world.store.deliver_postponed_watch_events(30):
         pass
     for recorder in recorders:
         assert [[event.kv.value for event in batch.events] for batch in recorder.batches] == [
@@ -434,12 +434,12 @@ def test_one_of_many_watches_that_asks_for_progress_is_served_first_and_once() -
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.serve_deferred_watches(10)
+    world.store.deliver_postponed_watch_events(10)
     world.write([(b"a", b"2")])
     last = list(next(iter(world.store._groups.values())).watches)[-1]
     world.store.send_progress(last)
     assert [batch.revision for batch in recorders[-1].batches] == [2, 3, 3]
-    while world.store.serve_deferred_watches(30):
+    while world.store.deliver_postponed_watch_events(30):
         pass
     assert [batch.revision for batch in recorders[-1].batches] == [2, 3, 3]
     assert [event.kv.value for event in recorders[-1].events] == [b"1", b"2"]
@@ -449,8 +449,8 @@ def test_cancelled_watches_leave_nothing_behind() -> None:
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.serve_deferred_watches(10)
+    world.store.deliver_postponed_watch_events(10)
     for watch in list(next(iter(world.store._groups.values())).watches):
         world.store.cancel(watch)
-    assert not world.store.serve_deferred_watches(10)
+    assert not world.store.deliver_postponed_watch_events(10)
     assert sum(len(recorder.batches) for recorder in recorders) == 10

@@ -24,7 +24,7 @@ SECTOR = 16
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never waits, as with an InlineSyncer."""
+    """Run a coroutine that never waits, as with an InlineIoExecutor."""
     try:
         coroutine.send(None)
     except StopIteration as stop:

@@ -15,10 +15,10 @@ from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 from kube.store.wal.record import DamagedFileError
 from kube.store.wal.segment import SYNCED, WalIdentity
 from kube.store.wal.storage import WalStorage
-from kube.store.wal.syncer import InlineSyncer
+from kube.store.wal.syncer import InlineIoExecutor
 from tests.store.wal.conftest import SMALL, MemoryDisk, View, create, reopen, run
 
-SYNCER = InlineSyncer()
+SYNCER = InlineIoExecutor()
 
 
 class Writer:

@@ -14,10 +14,10 @@ from kube.store.kv import Put
 from kube.store.raft.messages import Entry, HardState, Snapshot
 from kube.store.requests import OptimisticDelete
 from kube.store.wal.storage import WalStorage
-from kube.store.wal.syncer import InlineSyncer
+from kube.store.wal.syncer import InlineIoExecutor
 from tests.store.wal.conftest import SMALL, MemoryDisk, View, create, reopen, run
 
-SYNCER = InlineSyncer()
+SYNCER = InlineIoExecutor()
 
 
 def entries(*data: object, first: int = 1) -> list[Entry]:

@@ -5,11 +5,11 @@ import threading
 
 import pytest
 
-from kube.store.wal.syncer import InlineSyncer, ThreadSyncer
+from kube.store.wal.syncer import InlineIoExecutor, ThreadedIoExecutor
 
 
 async def test_work_is_done_in_order_off_the_loop() -> None:
-    syncer = ThreadSyncer("sync")
+    syncer = ThreadedIoExecutor("sync")
     done: list[int] = []
     threads = await asyncio.gather(
         *(syncer.run(lambda n=n: (done.append(n), threading.current_thread().name)[1]) for n in range(20))
@@ -20,20 +20,22 @@ async def test_work_is_done_in_order_off_the_loop() -> None:
     assert "sync" not in {thread.name for thread in threading.enumerate()}
 
 
-@pytest.mark.parametrize("syncer", [ThreadSyncer("sync"), InlineSyncer()], ids=["thread", "inline"])
-async def test_an_exception_in_the_work_reaches_the_caller(syncer: ThreadSyncer | InlineSyncer) -> None:
+@pytest.mark.parametrize("syncer", [ThreadedIoExecutor("sync"), InlineIoExecutor()], ids=["thread", "inline"])
+async def test_an_exception_in_the_work_reaches_the_caller(
+    syncer: ThreadedIoExecutor | InlineIoExecutor,
+) -> None:
     def fails() -> None:
         raise OSError(5, "no")
 
     with pytest.raises(OSError, match="no"):
         await syncer.run(fails)
     assert await syncer.run(lambda: 3) == 3
-    if isinstance(syncer, ThreadSyncer):
+    if isinstance(syncer, ThreadedIoExecutor):
         syncer.close()
 
 
 async def test_closing_waits_for_the_running_work_of_a_cancelled_caller() -> None:
-    syncer = ThreadSyncer("sync")
+    syncer = ThreadedIoExecutor("sync")
     begun, go = threading.Event(), threading.Event()
     done: list[int] = []
 
@@ -54,7 +56,7 @@ async def test_closing_waits_for_the_running_work_of_a_cancelled_caller() -> Non
 
 
 def test_the_result_for_a_closed_event_loop_is_dropped() -> None:
-    syncer = ThreadSyncer("sync")
+    syncer = ThreadedIoExecutor("sync")
     go = threading.Event()
 
     async def begin() -> None:
@@ -69,6 +71,6 @@ def test_the_result_for_a_closed_event_loop_is_dropped() -> None:
 
 def test_a_syncer_that_was_never_used_has_no_thread() -> None:
     before = threading.active_count()
-    syncer = ThreadSyncer("sync")
+    syncer = ThreadedIoExecutor("sync")
     assert threading.active_count() == before
     syncer.close()

@@ -19,7 +19,7 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     Authorizer,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
@@ -44,7 +44,7 @@ class _SignerPermissionPlugin:
             user=ctx.user, verb=verb, api_group="certificates.k8s.io", api_version="*", resource="signers"
         )
         for name in (signer, f"{signer.partition('/')[0]}/*"):
-            verdict = await retry_after_authz_webhooks(
+            verdict = await retry_while_authorization_pending(
                 partial(self._authorizer.authorize, replace(asked, name=name))
             )
             if verdict.decision is Decision.ALLOW:

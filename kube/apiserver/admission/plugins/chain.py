@@ -30,7 +30,7 @@ from kube.apiserver.admission.plugins.service_account import ServiceAccountAdmis
 from kube.apiserver.admission.plugins.storage import PersistentVolumeClaimResize, StorageObjectInUseProtection
 from kube.apiserver.authorization.interface import Authorizer
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock, get_stopwatch
+from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.metrics import Metrics
 
 
@@ -79,7 +79,7 @@ def default_chain(
         [plugin for plugin in plugins if hasattr(plugin, "admit")],
         [plugin for plugin in plugins if hasattr(plugin, "validate")],
         metrics=metrics,
-        stopwatch=get_stopwatch(clock),
+        stopwatch=get_time_function_for_metrics(clock),
     )
 
 

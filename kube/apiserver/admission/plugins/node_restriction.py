@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.csi_migration import migrated_plugin
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
-from kube.api.helpers.references import find_api_object_reference
+from kube.api.helpers.references import first_referenced_resource_type
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, Volume
 from kube.apimachinery.errors import ApiError, is_not_found, not_found
 from kube.apimachinery.field import aggregate_error_messages
@@ -25,7 +25,7 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     Authorizer,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 from kube.apiserver.authorization.node import NODE_LEASE_NAMESPACE, node_name_from_user
 from kube.base.wire import certificate_request
@@ -131,7 +131,7 @@ class NodeRestriction:
         uid = (await self._nodes.get_or_raise_not_found("", node)).metadata.uid
         if owner.uid != uid:
             raise forbidden_error(ctx, f"node {node} UID mismatch: expected {owner.uid} got {uid}")
-        if resource := find_api_object_reference(pod):
+        if resource := first_referenced_resource_type(pod):
             raise forbidden_error(ctx, f"{shown} can not create pods that reference {resource}")
 
     async def _check_token_request(self, ctx: AdmissionContext, node: str) -> None:
@@ -162,16 +162,16 @@ class NodeRestriction:
             raise forbidden_error(ctx, "node may only request 0 or 1 audiences")
         audience, missing = "".join(audiences), []
         # Projected volumes come first, because they need no look-up.
-        if any(_projects_audience(volume, audience) for volume in pod.spec.volumes):
+        if any(_has_projected_token_for_audience(volume, audience) for volume in pod.spec.volumes):
             return
         for volume in pod.spec.volumes:
             try:
-                if audience in await self._get_driver_audiences(pod, volume):
+                if audience in await self._get_csi_driver_token_audiences(pod, volume):
                     return
             except ApiError as error:
                 if not is_not_found(error) or error.details is None:
                     raise
-                missing.append(_format_lister_error(error.details))
+                missing.append(_format_not_found_message(error.details))
         if missing:
             why = aggregate_error_messages(missing)
             raise forbidden_error(ctx, f"error validating audience {quote(audience)}: {why}")
@@ -183,7 +183,7 @@ class NodeRestriction:
             namespace=ctx.namespace,
             name=ctx.name,
         )
-        verdict = await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
+        verdict = await retry_while_authorization_pending(partial(self._authorizer.authorize, asked))
         if verdict.decision is not Decision.ALLOW:
             user, what = ctx.user.username, "to request tokens for this audience"
             why = f"{user} is not authorized {what}"
@@ -191,7 +191,7 @@ class NodeRestriction:
                 why = f"error authorizing {user} {what}: {verdict.error}"
             raise forbidden_error(ctx, f"audience {quote(audience)} not found in pod spec volume, {why}")
 
-    async def _get_driver_audiences(self, pod: Pod, volume: Volume) -> list[str]:
+    async def _get_csi_driver_token_audiences(self, pod: Pod, volume: Volume) -> list[str]:
         """Returns the audiences of the tokens that the volume's CSI driver requests. Raises ApiError (404)."""
         source: Any = volume
         if (claim := volume.persistent_volume_claim) is not None or volume.ephemeral is not None:
@@ -200,7 +200,7 @@ class NodeRestriction:
             if not bound:
                 raise not_found("persistentvolumes", "")
             source = (await self._volumes.get_or_raise_not_found("", bound)).spec
-        plugin = source.csi or migrated_plugin(source)
+        plugin = source.csi or find_csi_migrated_plugin(source)
         if plugin is None:
             return []
         driver = await self._drivers.get_or_raise_not_found("", plugin.driver)
@@ -246,7 +246,7 @@ class NodeRestriction:
             name=ctx.object.spec.service_account_name,
         )
         return (
-            await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
+            await retry_while_authorization_pending(partial(self._authorizer.authorize, asked))
         ).decision is Decision.ALLOW
 
 
@@ -259,12 +259,12 @@ def _has_volume_for_signer(pod: Pod, signer: str) -> bool:
     )
 
 
-def _format_lister_error(details: StatusDetails) -> str:
+def _format_not_found_message(details: StatusDetails) -> str:
     """Words a missing object as client-go's listers do, with the singular of the resource."""
     return f"{'.'.join(filter(None, (details.kind.removesuffix('s'), details.group)))} {quote(details.name)} not found"
 
 
-def _projects_audience(volume: Volume, audience: str) -> bool:
+def _has_projected_token_for_audience(volume: Volume, audience: str) -> bool:
     return volume.projected is not None and any(
         source.service_account_token is not None and source.service_account_token.audience == audience
         for source in volume.projected.sources

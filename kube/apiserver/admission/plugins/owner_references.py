@@ -17,7 +17,7 @@ from kube.apiserver.authorization.interface import (
     AuthorizationVerdict,
     Authorizer,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 
 
@@ -88,7 +88,7 @@ class OwnerReferencesPermissionEnforcement:
             raise forbidden_error(ctx, f"{why}: {verdict.reason}, {verdict.error or '<nil>'}")
 
     async def _authorize_attributes(self, asked: Attributes) -> AuthorizationVerdict:
-        return await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
+        return await retry_while_authorization_pending(partial(self._authorizer.authorize, asked))
 
 
 def _get_owner_references(obj: object) -> tuple[OwnerReference, ...]:

@@ -81,25 +81,25 @@ class PodSecurityAdmissionPlugin:
         if name == _PODS:
             if ctx.operation == "CREATE" or _is_significant_pod_update(ctx.object, ctx.old_object):
                 if is_audited:
-                    ctx.annotate(f"{PREFIX}enforce-policy", str(_enforced_standard_from_labels(labels)))
+                    ctx.annotate(f"{PREFIX}enforce-policy", str(_get_enforce_level_from_labels(labels)))
                 self._audit_violations(ctx, labels, ctx.object)
                 self._enforce_on_pod(ctx, labels)
             return
         template = _extract_pod_template(ctx.object)
         if template is not None:
             self._audit_violations(ctx, labels, template)
-            self._warn_about_violations(ctx, _warn_standard_from_labels(labels), template)
+            self._warn_about_violations(ctx, _get_warn_level_from_labels(labels), template)
 
     def _enforce_on_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
         pod: Pod = ctx.object
-        standard = _enforced_standard_from_labels(labels)
+        standard = _get_enforce_level_from_labels(labels)
         found = standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features)
         self._metrics.record_evaluation(ctx, "enforce", standard, allowed=not found)
         if found:
             raise forbidden_error(
                 ctx, f"violates PodSecurity {quote(str(standard))}: {describe_violations(found)}"
             )
-        warned = _warn_standard_from_labels(labels)
+        warned = _get_warn_level_from_labels(labels)
         if warned != standard:
             self._warn_about_violations(ctx, warned, pod)
 
@@ -127,8 +127,8 @@ class PodSecurityAdmissionPlugin:
         """Warns about existing pods that violate a new, stricter level. The pods keep running."""
         if ctx.operation != "UPDATE":
             return
-        new = _enforced_standard_from_labels(ctx.object.metadata.labels)
-        old = _enforced_standard_from_labels(ctx.old_object.metadata.labels)
+        new = _get_enforce_level_from_labels(ctx.object.metadata.labels)
+        old = _get_enforce_level_from_labels(ctx.old_object.metadata.labels)
         eased = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new.level != "privileged" and not eased:
             for text in _existing_pod_warnings(ctx.name, new, await self._pods.list(ctx.name), ctx.features):
@@ -139,7 +139,7 @@ def _existing_pod_warnings(
     namespace: str, standard: PodSecurityLevelVersion, pods: Iterable[Pod], features: EnabledFeatureGates
 ) -> list[str]:
     """Returns one warning per distinct set of violations, naming one of the affected pods."""
-    ordered = _sort_one_per_controller_first(pods)
+    ordered = _prioritize_one_pod_per_controller(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
         if violations := standard.find_violations(pod.metadata.annotations, pod.spec, features):
@@ -154,7 +154,7 @@ def _existing_pod_warnings(
     return texts + sorted(f"{_summarize_pod_names(names)}: {reasons}" for reasons, names in found.items())
 
 
-def _sort_one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
+def _prioritize_one_pod_per_controller(pods: Iterable[Pod]) -> list[Pod]:
     """Reorders the pods so that the list begins with one pod from each controller, followed by the remaining
     replicas.
     """
@@ -177,7 +177,7 @@ def _summarize_pod_names(names: list[str]) -> str:
     return f"{min(names)} (and {others} other {'pod' if others == 1 else 'pods'})"
 
 
-def _enforced_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
+def _get_enforce_level_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
     """Returns the standard to enforce. An unknown level is treated as restricted."""
     level = labels.get(ENFORCE, "privileged")
     return PodSecurityLevelVersion(
@@ -185,7 +185,7 @@ def _enforced_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLeve
     )
 
 
-def _warn_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
+def _get_warn_level_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
     """Returns the standard for the warn mode. It defaults to the enforced standard, so that users get a
     warning for pod templates whose pods would be rejected.
     """

@@ -102,7 +102,7 @@ class PodUnderCheck(Struct, frozen=True):
             if is_bad(each.security_context or _EMPTY_SECURITY_CONTEXT)
         ]
 
-    def describe_violators(self, field: str, is_bad: Callable[[Any], bool]) -> str:
+    def describe_violating_pod_parts(self, field: str, is_bad: Callable[[Any], bool]) -> str:
         """Describes where the field has a forbidden value, e.g. 'pod and container "a"', or returns ""."""
         of_pod = ["pod"] if is_bad(self.get_pod_security_field(field)) else []
         names = self.find_violating_containers(lambda context: is_bad(getattr(context, field)))
@@ -136,7 +136,7 @@ def _describe_containers(names: Collection[str]) -> str:
     return f"{_pluralize('container', names)} {_join_quoted(names)}"
 
 
-def _choose_use_or_uses(names: Collection[str]) -> str:
+def _pluralize_verb_use(names: Collection[str]) -> str:
     return "uses" if len(names) == 1 else "use"
 
 
@@ -152,7 +152,7 @@ def _find_forbidden_profiles(judged: PodUnderCheck, field: str) -> tuple[str, li
         types.add(profile.type)
         return True
 
-    return judged.describe_violators(field, is_forbidden_profile), sorted(types)
+    return judged.describe_violating_pod_parts(field, is_forbidden_profile), sorted(types)
 
 
 def _added_capabilities_error(judged: PodUnderCheck, allowed: frozenset[str]) -> str:
@@ -218,12 +218,12 @@ def check_host_ports(judged: PodUnderCheck) -> Violation | None:
     ports = sorted(set().union(*found.values()))
     return (
         "hostPort",
-        f"{_describe_containers(names)} {_choose_use_or_uses(names)} {_pluralize('hostPort', ports)} {', '.join(ports)}",
+        f"{_describe_containers(names)} {_pluralize_verb_use(names)} {_pluralize('hostPort', ports)} {', '.join(ports)}",
     )
 
 
-def check_host_probes(judged: PodUnderCheck) -> Violation | None:
-    found = {container.name: set(_probed_hosts(container)) for container in judged.containers()}
+def check_probe_and_hook_host_fields(judged: PodUnderCheck) -> Violation | None:
+    found = {container.name: set(_iter_probe_and_hook_hosts(container)) for container in judged.containers()}
     names = sorted(name for name, hosts in found.items() if hosts)
     if not names:
         return None
@@ -231,11 +231,11 @@ def check_host_probes(judged: PodUnderCheck) -> Violation | None:
     what = _pluralize("probe or lifecycle host", hosts)
     return (
         "probe or lifecycle host",
-        f"{_describe_containers(names)} {_choose_use_or_uses(names)} {what} {_join_quoted(hosts)}",
+        f"{_describe_containers(names)} {_pluralize_verb_use(names)} {what} {_join_quoted(hosts)}",
     )
 
 
-def _probed_hosts(container: Container | EphemeralContainer) -> Iterator[str]:
+def _iter_probe_and_hook_hosts(container: Container | EphemeralContainer) -> Iterator[str]:
     lifecycle = container.lifecycle
     handlers = (
         container.liveness_probe,
@@ -280,7 +280,7 @@ def check_selinux_options(judged: PodUnderCheck) -> Violation | None:
         others.update(fields)
         return is_forbidden or bool(fields)
 
-    setters = judged.describe_violators("se_linux_options", has_forbidden_options)
+    setters = judged.describe_violating_pod_parts("se_linux_options", has_forbidden_options)
     if not setters:
         return None
     faults = [f"{_pluralize('type', types)} {_join_quoted(sorted(types))}"] if types else []
@@ -327,7 +327,7 @@ def check_sysctls(judged: PodUnderCheck) -> Violation | None:
 
 
 def check_windows_host_process(judged: PodUnderCheck) -> Violation | None:
-    setters = judged.describe_violators(
+    setters = judged.describe_violating_pod_parts(
         "windows_options", lambda options: options is not None and options.host_process is True
     )
     if not setters:
@@ -390,10 +390,14 @@ def check_restricted_volumes(judged: PodUnderCheck) -> Violation | None:
         return None
     names = [volume.name for volume in bad]
     types = sorted(
-        {str(at) for volume in bad for at, _ in Field().non_null_members(volume, *volume.__struct_fields__)}
+        {
+            str(at)
+            for volume in bad
+            for at, _ in Field().non_null_attributes_with_paths(volume, *volume.__struct_fields__)
+        }
         - {"name"}
     )
-    volumes = f"{_pluralize('volume', names)} {_join_quoted(names)} {_choose_use_or_uses(names)}"
+    volumes = f"{_pluralize('volume', names)} {_join_quoted(names)} {_pluralize_verb_use(names)}"
     return (
         "restricted volume types",
         f"{volumes} {_pluralize('restricted volume type', types)} {_join_quoted(types)}",
@@ -403,7 +407,7 @@ def check_restricted_volumes(judged: PodUnderCheck) -> Violation | None:
 def check_run_as_non_root(judged: PodUnderCheck) -> Violation | None:
     if judged.uses_user_namespace:
         return None
-    setters = judged.describe_violators("run_as_non_root", lambda value: value is False)
+    setters = judged.describe_violating_pod_parts("run_as_non_root", lambda value: value is False)
     if setters:
         return "runAsNonRoot != true", f"{setters} must not set securityContext.runAsNonRoot=false"
     silent = judged.find_violating_containers(lambda context: context.run_as_non_root is None)
@@ -418,7 +422,7 @@ def check_run_as_non_root(judged: PodUnderCheck) -> Violation | None:
 def check_run_as_user(judged: PodUnderCheck) -> Violation | None:
     if judged.uses_user_namespace:
         return None
-    setters = judged.describe_violators("run_as_user", lambda value: value == 0)
+    setters = judged.describe_violating_pod_parts("run_as_user", lambda value: value == 0)
     return ("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None
 
 

@@ -32,7 +32,7 @@ _BASELINE: Final = (
     _VersionedSecurityCheck(checks.check_host_namespaces),
     _VersionedSecurityCheck(checks.check_host_path_volumes),
     _VersionedSecurityCheck(checks.check_host_ports),
-    _VersionedSecurityCheck(checks.check_host_probes, 34),
+    _VersionedSecurityCheck(checks.check_probe_and_hook_host_fields, 34),
     _VersionedSecurityCheck(checks.check_privileged),
     _VersionedSecurityCheck(checks.check_proc_mount_baseline),
     _VersionedSecurityCheck(checks.check_selinux_options),

@@ -17,18 +17,18 @@ from kube.api.quota import scopes as quota_scopes
 from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
+    extended_resource_claim_pod_name,
     extended_resources_by_class,
-    get_extended_claim_owner_pod_name,
-    is_extended_claim_for_pod,
+    is_pod_extended_resource_claim,
 )
 from kube.api.quota.usage import (
     amounts_to_quantities,
     compute_object_quota_usage,
-    declared_quantities,
     describe_missing_resources,
     is_resource_claim,
     matching_quota_names,
     pod_usage,
+    spec_quantities_by_quota_name,
 )
 from kube.api.types.core_v1 import Pod, ResourceQuota
 from kube.apimachinery.errors import ApiError, is_not_found
@@ -71,7 +71,7 @@ class ResourceQuotaAdmission:
         )
         charges: list[tuple[ResourceQuota, list[str], Amounts]] = []
         for quota in quotas:
-            restricted = _quota_names_limiting_request(quota, ctx, extended)
+            restricted = _applicable_quota_resource_names(quota, ctx, extended)
             if not restricted:
                 continue
             # Charge only the increase in usage, unless the old object was outside the quota's scope and so
@@ -92,9 +92,9 @@ class ResourceQuotaAdmission:
         extended resources, it also holds that pod's quota usage.
         """
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
-        if resources and (name := get_extended_claim_owner_pod_name(claim)):
+        if resources and (name := extended_resource_claim_pod_name(claim)):
             pod = await self._pods.get(ctx.namespace, name)
-            if pod is not None and is_extended_claim_for_pod(
+            if pod is not None and is_pod_extended_resource_claim(
                 claim, pod, await self._claims.list(ctx.namespace)
             ):
                 return ExtendedResourceInfo(resources, pod_usage(pod, ctx.now))
@@ -144,7 +144,7 @@ def _usage_increase(used: Amounts, before: Amounts) -> Amounts:
     return {name: more for name, value in used.items() if (more := value - before.get(name, 0)) > 0}
 
 
-def _quota_names_limiting_request(
+def _applicable_quota_resource_names(
     quota: ResourceQuota, ctx: AdmissionContext, extended: ExtendedResourceInfo
 ) -> list[str]:
     names = matching_quota_names(ctx.resource, quota.status.hard, extended)
@@ -170,7 +170,7 @@ def _add_usage_to_quota(
     after = dict(used)
     add_amounts(after, asked)
     exceeded = [name for name in asked if asked[name] > 0 and after[name] > hard[name]]
-    more = amounts_to_quantities(asked, declared_quantities(ctx.object))
+    more = amounts_to_quantities(asked, spec_quantities_by_quota_name(ctx.object))
     # Status updates are never rejected, because they only report existing usage.
     if exceeded and ctx.subresource != "status":
         why = (

@@ -94,7 +94,7 @@ class ServiceAccountAdmission:
         if not spec.service_account_name:
             changes["service_account_name"] = changes["service_account"] = account.metadata.name
         if _should_automount_token(spec, account):
-            changes |= _token_mount_changes(spec, self._rng)
+            changes |= _spec_changes_to_mount_token(spec, self._rng)
         if not spec.image_pull_secrets and account.image_pull_secrets:
             changes["image_pull_secrets"] = account.image_pull_secrets
         return replace(spec, **changes) if changes else spec
@@ -135,7 +135,7 @@ def _should_automount_token(spec: v1.PodSpec, account: v1.ServiceAccount) -> boo
     return account.automount_service_account_token is not False
 
 
-def _token_mount_changes(spec: v1.PodSpec, rng: SeededRandom) -> dict[str, Any]:
+def _spec_changes_to_mount_token(spec: v1.PodSpec, rng: SeededRandom) -> dict[str, Any]:
     """Returns the spec changes that mount the token in every container that has no mount at that path."""
     existing = next((volume.name for volume in spec.volumes if volume.name.startswith(VOLUME_PREFIX)), "")
     mount = v1.VolumeMount(

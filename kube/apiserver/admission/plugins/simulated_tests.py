@@ -22,7 +22,7 @@ Unscripted = Callable[[Pod], Sequence[str]]
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 
 
-class SimulatedHelmTestWarner:
+class HelmTestSimulationWarningPlugin:
     name = "SimulatedTests"
     operations = CREATE
     resources = frozenset((("", "pods"), ("batch", "jobs")))

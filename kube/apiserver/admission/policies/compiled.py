@@ -5,7 +5,7 @@ from typing import Any
 
 from kube.api.admission.expressions import CONDITION_RESULT_TYPES, AdmissionCelCompiler
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicySpec, ValidatingAdmissionPolicySpec
-from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets_conditions
+from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, evaluate_match_conditions
 
 
 class CompiledPolicy:
@@ -27,4 +27,4 @@ class CompiledPolicy:
     def matches(self, values: Mapping[str, Any]) -> bool:
         """Returns whether the request meets the match conditions. Raises ExpressionError."""
         activation = Activation(values, CONDITIONS_BUDGET, self.variables)
-        return meets_conditions(self._conditions, activation, ignore=self.ignores)
+        return evaluate_match_conditions(self._conditions, activation, ignore=self.ignores)

@@ -33,25 +33,25 @@ def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteri
     )
 
 
-class PolicyHook(Struct, Generic[Compiled], frozen=True):
+class PolicyWithBindings(Struct, Generic[Compiled], frozen=True):
     policy: Any
     constraints: MatchCriteria
     compiled: Compiled
     bindings: tuple[tuple[Any, MatchCriteria], ...]
 
 
-class PolicyHookCache(Generic[Compiled]):
+class CompiledPolicyCache(Generic[Compiled]):
     """Pairs policies with their bindings, and caches the compiled policies."""
 
     def __init__(self, compiler: Callable[[Any], Compiled]) -> None:
         self._compile = compiler
         self._seen: tuple[Sequence[Policy], Sequence[Binding]] | None = None
         self._compiled: dict[str, tuple[Policy, Compiled]] = {}
-        self._hooks: tuple[PolicyHook[Compiled], ...] = ()
+        self._hooks: tuple[PolicyWithBindings[Compiled], ...] = ()
 
     def get_policies_with_bindings(
         self, policies: Sequence[Policy], bindings: Sequence[Binding]
-    ) -> tuple[PolicyHook[Compiled], ...]:
+    ) -> tuple[PolicyWithBindings[Compiled], ...]:
         """Returns the policies that have a binding. The result is cached until the caller passes a different
         list object.
         """
@@ -65,7 +65,7 @@ class PolicyHookCache(Generic[Compiled]):
                 policy.metadata.name: (policy, self._compile_if_changed(policy)) for policy in used
             }
             self._hooks = tuple(
-                PolicyHook(
+                PolicyWithBindings(
                     policy,
                     build_match_criteria(policy.spec.match_constraints),
                     self._compiled[policy.metadata.name][1],

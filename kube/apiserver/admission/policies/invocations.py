@@ -14,7 +14,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.policies.hooks import Binding, PolicyHook
+from kube.apiserver.admission.policies.hooks import Binding, PolicyWithBindings
 from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
 from kube.apiserver.admission.versions import VersionConverter
 
@@ -25,7 +25,7 @@ _EXCLUDED_API_GROUPS: Final = frozenset(("authentication.k8s.io", "authorization
 class PolicyInvocation(Struct, frozen=True):
     """A policy to apply with one set of parameters."""
 
-    hook: PolicyHook[Any]
+    hook: PolicyWithBindings[Any]
     binding: Any
     row: Resource
     """The resource in the version that the policy matched."""
@@ -35,7 +35,7 @@ class PolicyInvocation(Struct, frozen=True):
 class MisconfiguredPolicy(Struct, frozen=True):
     """A policy that matches the request but cannot be applied, because it or its binding is misconfigured."""
 
-    hook: PolicyHook[Any]
+    hook: PolicyWithBindings[Any]
     binding: Binding | None
     why: str
 
@@ -46,7 +46,7 @@ class PolicyInvocationResolver:
         self._params = ParamResolver(parts.registry)
 
     async def resolve_invocations(
-        self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyHook[Any]]
+        self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyWithBindings[Any]]
     ) -> list[PolicyInvocation | MisconfiguredPolicy]:
         found: list[PolicyInvocation | MisconfiguredPolicy] = []
         if subject.resource.group in _EXCLUDED_API_GROUPS or is_exempt_from_dynamic_admission(

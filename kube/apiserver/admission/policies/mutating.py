@@ -15,9 +15,9 @@ from kube.apimachinery.serializer import DecodeError, encode
 from kube.apiserver.admission.attributes import AdmissionAttributes, build_attributes, request_body_resource
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
-from kube.apiserver.admission.evaluation import ExpressionError, choose_expression_runner
+from kube.apiserver.admission.evaluation import ExpressionError, choose_cel_executor
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, forbidden_error
-from kube.apiserver.admission.policies.hooks import PolicyHookCache
+from kube.apiserver.admission.policies.hooks import CompiledPolicyCache
 from kube.apiserver.admission.policies.invocations import (
     MisconfiguredPolicy,
     PolicyInvocation,
@@ -25,7 +25,7 @@ from kube.apiserver.admission.policies.invocations import (
 )
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.mutator import CompiledMutatingPolicy
-from kube.apiserver.admission.reinvocation import get_plugin_call_record
+from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
 from kube.apiserver.admission.versions import VersionConverter
 from kube.base.offload import offload
 
@@ -35,7 +35,7 @@ PLUGIN: Final = "MutatingAdmissionPolicy"
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = CachedObjectReader(parts.stores[GROUP, "mutatingadmissionpolicybindings"])
-        self._hooks = PolicyHookCache(CompiledMutatingPolicy)
+        self._hooks = CompiledPolicyCache(CompiledMutatingPolicy)
         self._versions = VersionConverter(parts.registry, parts.authorizer)
         self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "mutating")
@@ -50,7 +50,7 @@ class Dispatcher:
         invocations = await self._invocations.resolve_invocations(ctx, subject, hooks)
         if not invocations:
             return ctx.object
-        calls = get_plugin_call_record(ctx, PLUGIN)
+        calls = get_plugin_reinvocation_state(ctx, PLUGIN)
         calls.begin_admission_pass(ctx.object)
         namespace = await self._invocations.get_namespace_object(subject)
         faults: list[tuple[PolicyInvocation | MisconfiguredPolicy, str, str]] = []
@@ -95,7 +95,7 @@ class Dispatcher:
         errors. The list is None if the match conditions exclude the request.
         """
         mutator: CompiledMutatingPolicy = invocation.hook.compiled
-        resource, faults, run = invocation.row, [], choose_expression_runner(asks=mutator.uses_authorizer)
+        resource, faults, run = invocation.row, [], choose_cel_executor(asks=mutator.uses_authorizer)
         schema = request_body_resource(resource, ctx.subresource).objects.merge_schema
         for index in range(len(mutator.mutations)):
             versioned = await self._versions.convert_request(ctx, subject, resource)
@@ -111,7 +111,7 @@ class Dispatcher:
                 continue
             if tree is not values["object"]:
                 try:
-                    new = await self._versions.decode_mutated(versioned, encode(tree), strict=True)
+                    new = await self._versions.decode_mutated_object(versioned, encode(tree), strict=True)
                 except DecodeError as error:
                     raise internal_error(error) from None
                 ctx = replace(ctx, object=new)

@@ -59,4 +59,4 @@ class ParamResolver:
             found = [each for each in await objects.list(where) if selector.matches(each.metadata.labels)]
         if not found and ref.parameter_not_found_action == "Deny":
             raise ConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-        return [json.decode(encode(resource.objects.convert_to_own_version(each))) for each in found]
+        return [json.decode(encode(resource.objects.convert_to_handler_version(each))) for each in found]

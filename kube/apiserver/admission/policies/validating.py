@@ -14,9 +14,9 @@ from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_expression_runner
+from kube.apiserver.admission.evaluation import choose_cel_executor
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, forbidden_error
-from kube.apiserver.admission.policies.hooks import PolicyHookCache
+from kube.apiserver.admission.policies.hooks import CompiledPolicyCache
 from kube.apiserver.admission.policies.invocations import (
     MisconfiguredPolicy,
     PolicyInvocation,
@@ -41,7 +41,7 @@ _MAX_AUDITED_FAILURES: Final = 50
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = CachedObjectReader(parts.stores[GROUP, "validatingadmissionpolicybindings"])
-        self._hooks = PolicyHookCache(CompiledValidatingPolicy)
+        self._hooks = CompiledPolicyCache(CompiledValidatingPolicy)
         self._versions = VersionConverter(parts.registry, parts.authorizer)
         self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "validating", "enforcement_action")
@@ -71,7 +71,7 @@ class Dispatcher:
             ) or await self._versions.convert_request(ctx, subject, resource)
             values = {**versioned.cel_variables, "namespaceObject": namespace, "params": each.params}
             validator: CompiledValidatingPolicy = each.hook.compiled
-            run = choose_expression_runner(asks=validator.uses_authorizer)
+            run = choose_cel_executor(asks=validator.uses_authorizer)
             start = self._clock.monotonic()
             outcome: PolicyValidationOutcome = await run(partial(validator.validate, values))
             self._record_metrics(each, outcome, self._clock.monotonic() - start)

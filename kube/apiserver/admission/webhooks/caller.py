@@ -13,7 +13,7 @@ from kube.apiserver.admission.webhooks import reviews
 from kube.apiserver.admission.webhooks.hooks import ConfiguredWebhook
 from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, SERVER_ERROR, WebhookMetrics
 from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
-from kube.apiserver.webhook.errors import OutgoingRequestError, TrustError, error_from_response
+from kube.apiserver.webhook.errors import InvalidTLSConfigError, OutgoingRequestError, error_from_response
 from kube.base.logging import get_logger
 from kube.base.offload import offload
 
@@ -93,8 +93,8 @@ class WebhookCaller:
                 seconds=seconds,
                 limit=MAX_BYTES,
             )
-        except TrustError as error:
-            raise TrustError(f"could not get REST client: {error}") from None
+        except InvalidTLSConfigError as error:
+            raise InvalidTLSConfigError(f"could not get REST client: {error}") from None
         except OutgoingRequestError as error:
             raise OutgoingRequestError(
                 f"failed to call webhook: {error}", timed_out=error.timed_out

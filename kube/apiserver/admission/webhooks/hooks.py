@@ -11,7 +11,7 @@ from kube.apiserver.admission.evaluation import (
     CONDITIONS_BUDGET,
     Activation,
     ExpressionError,
-    meets_conditions,
+    evaluate_match_conditions,
 )
 from kube.apiserver.admission.matching import MatchCriteria, match_criteria_from_rules
 from kube.apiserver.admission.versions import VersionedAdmissionRequest
@@ -49,7 +49,7 @@ class ConfiguredWebhook(Struct, frozen=True):
             return True
         activation = Activation({**versioned.cel_variables, "namespaceObject": None}, CONDITIONS_BUDGET)
         try:
-            return meets_conditions(
+            return evaluate_match_conditions(
                 self.conditions, activation, ignore=self.webhook.failure_policy == "Ignore"
             )
         except ExpressionError as error:
@@ -57,7 +57,7 @@ class ConfiguredWebhook(Struct, frozen=True):
             raise forbidden(subject.resource.group_resource, subject.name, error) from None
 
 
-class HookCache:
+class WebhookConfigurationCache:
     """A cache of parsed webhook configurations."""
 
     def __init__(self) -> None:

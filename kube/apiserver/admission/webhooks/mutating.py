@@ -18,13 +18,17 @@ from kube.apimachinery.serializer import DecodeError, encode
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_expression_runner
+from kube.apiserver.admission.evaluation import choose_cel_executor
 from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.reinvocation import get_plugin_call_record
+from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
-from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
+from kube.apiserver.admission.webhooks.hooks import (
+    Configuration,
+    ConfiguredWebhook,
+    WebhookConfigurationCache,
+)
 from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 
@@ -35,7 +39,7 @@ _PATCH_ANNOTATION_PREFIX: Final = "patch.webhook.admission.k8s.io/"
 
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
-        self._hooks = HookCache()
+        self._hooks = WebhookConfigurationCache()
         self._versions = VersionConverter(parts.registry, parts.authorizer)
         self._matcher = AdmissionRequestMatcher(
             CachedObjectReader(parts.stores["", "namespaces"]), self._versions
@@ -46,14 +50,14 @@ class Dispatcher:
         subject = build_attributes(ctx)
         if is_exempt_from_dynamic_admission(subject, ctx.features):
             return ctx.object
-        calls = get_plugin_call_record(ctx, PLUGIN)
+        calls = get_plugin_reinvocation_state(ctx, PLUGIN)
         calls.begin_admission_pass(ctx.object)
         for index, hook in enumerate(self._hooks.get_hooks(configurations)):
             resource = await self._matcher.match_resource(hook.criteria, ctx, subject)
             if resource is None:
                 continue
             versioned = await self._versions.convert_request(ctx, subject, resource)
-            if not calls.should_call_plugin(hook.uid) or not await choose_expression_runner(asks=hook.asks)(
+            if not calls.should_call_plugin(hook.uid) or not await choose_cel_executor(asks=hook.asks)(
                 partial(hook.matches_conditions, versioned)
             ):
                 continue
@@ -82,10 +86,10 @@ class Dispatcher:
                         _apply_patch,
                         bytes(versioned.encoded_object),
                         verdict.patch,
-                        ctx.resource.objects.max_objects,
+                        ctx.resource.objects.max_nested_json_objects,
                     )
                 )
-                new = await self._versions.decode_mutated(versioned, patched)
+                new = await self._versions.decode_mutated_object(versioned, patched)
             except (PatchError, DecodeError) as error:
                 raise internal_error(error) from None
             changed = not semantic_equal(ctx.object, new)
@@ -98,12 +102,12 @@ class Dispatcher:
         return new, changed
 
 
-def _apply_patch(data: bytes, patch: list[JsonTree], max_objects: int) -> bytes:
+def _apply_patch(data: bytes, patch: list[JsonTree], max_nested_json_objects: int) -> bytes:
     """Raises PatchError, or DecodeError if the patched object is too large to decode."""
     charge_loop_work_budget(2 * len(data))
     patched = encode(json_patch.apply_json_patch(parse_json(data), patch))
     try:
-        enforce_limits_after_patch(patched, data, max_objects)
+        enforce_limits_after_patch(patched, data, max_nested_json_objects)
     except ApiError as error:
         raise DecodeError(error.message) from None
     return patched

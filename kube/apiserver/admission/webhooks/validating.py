@@ -8,19 +8,23 @@ from typing import Final
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_expression_runner
+from kube.apiserver.admission.evaluation import choose_cel_executor
 from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
-from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
+from kube.apiserver.admission.webhooks.hooks import (
+    Configuration,
+    ConfiguredWebhook,
+    WebhookConfigurationCache,
+)
 
 _FAILED_OPEN_ANNOTATION_PREFIX: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 
 
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
-        self._hooks = HookCache()
+        self._hooks = WebhookConfigurationCache()
         self._versions = VersionConverter(parts.registry, parts.authorizer)
         self._matcher = AdmissionRequestMatcher(
             CachedObjectReader(parts.stores["", "namespaces"]), self._versions
@@ -40,9 +44,7 @@ class Dispatcher:
                 versioned = forms[resource.gvr] = forms.get(
                     resource.gvr
                 ) or await self._versions.convert_request(ctx, subject, resource)
-                if await choose_expression_runner(asks=hook.asks)(
-                    partial(hook.matches_conditions, versioned)
-                ):
+                if await choose_cel_executor(asks=hook.asks)(partial(hook.matches_conditions, versioned)):
                     chosen.append((hook, versioned))
         calls = [
             self._call_webhook(hook, ctx, versioned, index) for index, (hook, versioned) in enumerate(chosen)

@@ -35,7 +35,7 @@ else:
 _SUBPROTOCOL: Final = "Sec-WebSocket-Protocol"
 
 
-class ConnectionHandler:
+class PodConnectHandler:
     def __init__(
         self,
         backend: DirectBackend,
@@ -78,7 +78,7 @@ class ConnectionHandler:
         handler = self._handlers.get(info.subresource)
         if handler is None:
             raise not_found_error()
-        if (refusal := _withdraw_subprotocol(request, info.subresource, features)) is not None:
+        if (refusal := _drop_disabled_websocket_protocol(request, info.subresource, features)) is not None:
             return refusal
         return await handler(request, call, user)
 
@@ -172,7 +172,7 @@ class ConnectionHandler:
         )
 
 
-def _withdraw_subprotocol(
+def _drop_disabled_websocket_protocol(
     request: HttpRequest, subresource: str, features: EnabledFeatureGates
 ) -> HttpResponse | None:
     """Removes the WebSocket subprotocol whose gate is off from the client's offer. Returns a 403 response if

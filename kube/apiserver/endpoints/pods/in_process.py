@@ -73,7 +73,7 @@ class LocalPodStreams:
         [port] = found.options.ports
         try:
             if (kubelet := self._find_kubelet(found.node)) is None:
-                address = await self._remote().ports.open_tunnel_address(
+                address = await self._remote().ports.open_tunnel_to_pod_port(
                     found.node, found.namespace, found.name, port
                 )
                 from_pod, to_pod = await asyncio.open_connection(*address)

@@ -35,7 +35,7 @@ class KubeletPodPortResolver:
         try:
             if kubelet is None:
                 return WebhookServiceAddress(
-                    *await self._remote().ports.open_tunnel_address(node, namespace, pod, port)
+                    *await self._remote().ports.open_tunnel_to_pod_port(node, namespace, pod, port)
                 )
             return WebhookServiceAddress(*await kubelet.resolve_pod_port_address(namespace, pod, port))
         except (RuntimeServiceError, ApiError) as error:

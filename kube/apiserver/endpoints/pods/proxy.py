@@ -143,7 +143,7 @@ async def _rewrite_response(response: HttpResponse, links: LinkRewriter) -> None
     ):
         return
     if isinstance(response.body, AsyncGenerator):
-        response.body = await _read_page_if_small(response.body)
+        response.body = await _buffer_body_if_under_limit(response.body)
     if not isinstance(response.body, bytes) or not response.body:
         return
     page = response.body
@@ -159,7 +159,7 @@ async def _rewrite_response(response: HttpResponse, links: LinkRewriter) -> None
     response.body = await links.rewrite_page(page)
 
 
-async def _read_page_if_small(
+async def _buffer_body_if_under_limit(
     pieces: AsyncGenerator[bytes, None],
 ) -> bytes | AsyncGenerator[bytes, None]:
     """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_REWRITTEN_PAGE_BYTES``."""

@@ -68,7 +68,7 @@ class RemoteKubelets:
     async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes, None]:
         """Returns a stream of the container's log. ``request`` is the client's request. Raises ApiError."""
         options: PodLogOptions = found.options
-        query = urlencode(tuple(_log_query(options)))
+        query = urlencode(tuple(_pod_log_query_params(options)))
         path = f"{_kubelet_endpoint_path('containerLogs', found)}{query and f'?{query}'}"
         plain = HttpRequest("GET", path, CIMultiDict())
         plain.mark_body_complete()
@@ -188,7 +188,7 @@ def _kubelet_endpoint_path(what: str, found: PodStream) -> str:
     return "/".join(("", what, found.namespace, found.name, *((found.container,) if found.container else ())))
 
 
-def _log_query(options: PodLogOptions) -> Iterator[tuple[str, str]]:
+def _pod_log_query_params(options: PodLogOptions) -> Iterator[tuple[str, str]]:
     for field, name in _LOG_PARAMETERS.items():
         value = getattr(options, field)
         if value is not None and value is not False:

@@ -32,7 +32,9 @@ class RemotePodPortTunnels:
         self._tunnels = TaskOwner("tunnels to pods", on_error=lambda *_: None)
         self._open: LruCache[tuple[str, int], None] = LruCache(_CACHE_SIZE)
 
-    async def open_tunnel_address(self, node: str, namespace: str, pod: str, port: int) -> tuple[str, int]:
+    async def open_tunnel_to_pod_port(
+        self, node: str, namespace: str, pod: str, port: int
+    ) -> tuple[str, int]:
         """Returns a local address that forwards to the pod's port. It is valid for a few seconds. Raises
         ApiError, or RuntimeServiceError if the port is closed.
         """

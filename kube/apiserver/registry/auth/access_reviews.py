@@ -20,7 +20,7 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     Authorizer,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.review_selectors import selectors_to_strings, validate_selectors
@@ -58,7 +58,7 @@ class SubjectAccessReviewHandler(CreateOnlyRestHandler):
         self, obj: Any, user: UserInfo, spec: v1.SubjectAccessReviewSpec
     ) -> ObjectResult:
         attributes, error = await self._offload(_attributes_from_spec, user, spec)
-        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(attributes))
+        verdict = await retry_while_authorization_pending(lambda: self._authorizer.authorize(attributes))
         status = v1.SubjectAccessReviewStatus(
             allowed=verdict.decision is Decision.ALLOW,
             denied=verdict.decision is Decision.DENY,

@@ -22,7 +22,7 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     Authorizer,
     Decision,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 from kube.apiserver.authorization.rbac import GROUP, RbacPolicy
 from kube.apiserver.registry.context import Context
@@ -66,7 +66,7 @@ class EscalationGuard:
     async def _check_role_escalation(self, ctx: Context, role: AnyRole) -> None:
         if await self._is_authorized(ctx, "escalate", ctx.resource.plural, ctx.name):
             return
-        self._require_rules_held(ctx, role.metadata.name, role.rules)
+        self._require_user_has_permissions(ctx, role.metadata.name, role.rules)
         aggregates = isinstance(role, ClusterRole) and role.aggregation_rule is not None
         if aggregates and self._find_missing_rules(ctx, _CLUSTER_ADMIN_RULES):
             why = "must have cluster-admin privileges to use the aggregationRule"
@@ -85,7 +85,7 @@ class EscalationGuard:
             # The role is missing, but upstream's error says "rolebindings" or "clusterrolebindings", so do
             # the same.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
-        self._require_rules_held(ctx, binding.metadata.name, role.rules)
+        self._require_user_has_permissions(ctx, binding.metadata.name, role.rules)
 
     async def _is_authorized(self, ctx: Context, verb: str, plural: str, name: str) -> bool:
         asked = Attributes(
@@ -97,10 +97,10 @@ class EscalationGuard:
             resource=plural,
             name=name,
         )
-        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(asked))
+        verdict = await retry_while_authorization_pending(lambda: self._authorizer.authorize(asked))
         return verdict.decision is Decision.ALLOW
 
-    def _require_rules_held(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:
+    def _require_user_has_permissions(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:
         missing = self._find_missing_rules(ctx, rules)
         if missing:
             user = ctx.user

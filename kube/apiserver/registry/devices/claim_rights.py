@@ -20,7 +20,7 @@ from kube.apiserver.authorization.interface import (
     Authorizer,
     Decision,
     build_forbidden_error,
-    retry_after_authz_webhooks,
+    retry_while_authorization_pending,
 )
 from kube.apiserver.registry.context import Context
 
@@ -68,7 +68,7 @@ async def _denial_message(authorizer: Authorizer, asked: Attributes, verbs: Sequ
     refusals: list[str] = []
     for verb in verbs:
         asked = replace(asked, verb=verb)
-        verdict = await retry_after_authz_webhooks(partial(authorizer.authorize, asked))
+        verdict = await retry_while_authorization_pending(partial(authorizer.authorize, asked))
         if verdict.decision is Decision.ALLOW:
             return ""
         reason = ": ".join(filter(None, (verdict.error, verdict.reason)))

@@ -40,7 +40,7 @@ class ResourceClaimStrategy(Strategy):
         self._namespaces = namespaces
         self.authorizer = authorizer
 
-    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
+    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
         if old is None:  # Check admin access only on create, because the spec is immutable.
             claim: ResourceClaim | ResourceClaimTemplate = new
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
@@ -76,7 +76,7 @@ class ResourceClaimStrategy(Strategy):
 class ResourceClaimStatusStrategy(StatusStrategy):
     parent: ResourceClaimStrategy
 
-    async def allocate_ips_and_ports(
+    async def begin_create_or_update(
         self, ctx: Context, new: ResourceClaim, old: ResourceClaim, _: Undo
     ) -> ResourceClaim:
         if old.status.allocation is None and new.status.allocation is not None:

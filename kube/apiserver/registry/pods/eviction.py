@@ -87,7 +87,7 @@ class EvictionRest(CreateOnlyRestHandler):
             await self._mark_and_delete_pod(ctx, pod, options)
             return
         if not _can_evict_unhealthy_pod(pod, budget):
-            await self._consume_disruption(ctx, budget, pod.metadata.name)
+            await self._decrement_disruptions_allowed(ctx, budget, pod.metadata.name)
             await self._mark_and_delete_pod(ctx, pod, options)
             return
         try:
@@ -108,7 +108,9 @@ class EvictionRest(CreateOnlyRestHandler):
             raise ApiError(500, "", _MULTIPLE_PDBS_MESSAGE)
         return found[0] if found else None
 
-    async def _consume_disruption(self, ctx: Context, budget: PodDisruptionBudget, pod: str) -> None:
+    async def _decrement_disruptions_allowed(
+        self, ctx: Context, budget: PodDisruptionBudget, pod: str
+    ) -> None:
         """Uses up one allowed disruption and records the pod in the PodDisruptionBudget's `disruptedPods`."""
 
         def check_and_decrement(held: PodDisruptionBudget) -> PodDisruptionBudget:

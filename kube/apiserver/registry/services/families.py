@@ -32,7 +32,7 @@ def default_ip_families(
 
     Raises ApiError (422).
     """
-    if spec.type == EXTERNAL_NAME or (old is not None and _is_unchanged_prefer_dual(spec, old)):
+    if spec.type == EXTERNAL_NAME or (old is not None and _is_unchanged_prefer_dual_stack(spec, old)):
         return spec
     headless = spec.cluster_ip == CLUSTER_IP_NONE
     selectorless = headless and not spec.selector
@@ -61,7 +61,7 @@ def default_ip_families(
     return replace(spec, **{**changes, "ip_families": families})
 
 
-def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
+def _is_unchanged_prefer_dual_stack(spec: ServiceSpec, old: ServiceSpec) -> bool:
     """Returns whether an update leaves the IP settings of a PreferDualStack Service unchanged. Such an update
     must not upgrade the Service to dual-stack.
     """

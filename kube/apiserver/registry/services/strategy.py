@@ -40,7 +40,7 @@ class ServiceStrategy(Strategy):
         self._endpoints = endpoints
         self.ips = allocator.ips
 
-    async def allocate_ips_and_ports(
+    async def begin_create_or_update(
         self, ctx: Context, new: Service, old: Service | None, undo: Undo
     ) -> Service:
         """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of range."""

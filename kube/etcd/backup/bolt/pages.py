@@ -70,7 +70,7 @@ def fnv1a(data: bytes) -> int:
     return reduce(lambda found, byte: (found ^ byte) * _FNV_PRIME & _UINT64_MASK, data, _FNV_OFFSET)
 
 
-def encode_meta(page: int, meta: MetaPage) -> bytes:
+def encode_meta_page(page: int, meta: MetaPage) -> bytes:
     """Encodes meta page 0 or 1, padded to the page size."""
     body = META_BODY.pack(
         MAGIC, VERSION, meta.page_bytes, 0, meta.root, 0, meta.freelist, meta.pages, meta.transaction
@@ -79,7 +79,7 @@ def encode_meta(page: int, meta: MetaPage) -> bytes:
     return encoded.ljust(meta.page_bytes, b"\0")
 
 
-def decode_meta(page: bytes) -> MetaPage | str:
+def decode_meta_page(page: bytes) -> MetaPage | str:
     """Decodes a meta page from its first META_BYTES. If the page is invalid, returns the reason as a string."""
     if len(page) < META_BYTES:
         return "it is cut off"
@@ -99,10 +99,10 @@ def decode_meta(page: bytes) -> MetaPage | str:
 
 
 def encode_inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
-    return encode_leaf(0, 0, elements)
+    return encode_leaf_page(0, 0, elements)
 
 
-def encode_leaf(page: int, further: int, elements: list[tuple[bytes, bytes]], flags: int = 0) -> bytes:
+def encode_leaf_page(page: int, further: int, elements: list[tuple[bytes, bytes]], flags: int = 0) -> bytes:
     """Encodes a leaf node without padding. ``flags`` applies to every element."""
     at = LEAF_ELEMENT.size * len(elements)
     pack = LEAF_ELEMENT.pack

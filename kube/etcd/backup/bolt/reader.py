@@ -16,7 +16,7 @@ from kube.etcd.backup.bolt.pages import (
     META_BYTES,
     PAGE,
     MetaPage,
-    decode_meta,
+    decode_meta_page,
 )
 
 _SECOND_META_PAGE_OFFSETS: Final = tuple(1 << power for power in range(9, 25))
@@ -38,7 +38,7 @@ class CorruptFileError(Exception):
 
 
 def _read_meta_page_at(data: memoryview, offset: int) -> MetaPage | str:
-    return decode_meta(bytes(data[offset : offset + META_BYTES]))
+    return decode_meta_page(bytes(data[offset : offset + META_BYTES]))
 
 
 def read_newest_meta_page(data: memoryview) -> MetaPage:

@@ -24,8 +24,8 @@ from kube.etcd.backup.bolt.pages import (
     MetaPage,
     encode_branch_page,
     encode_inline_leaf,
-    encode_leaf,
-    encode_meta,
+    encode_leaf_page,
+    encode_meta_page,
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
@@ -150,8 +150,8 @@ class BulkWriter:
         """
         last = self.size // PAGE_BYTES
         meta = MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
-        yield 0, encode_meta(0, meta)
-        yield 0, encode_meta(1, MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 1))
+        yield 0, encode_meta_page(0, meta)
+        yield 0, encode_meta_page(1, MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 1))
         yield 0, PAGE.pack(_FREELIST_PAGE, FREELIST, 0, 0).ljust(PAGE_BYTES, b"\0")
         headers: list[tuple[bytes, bytes]] = []
         for bucket, tree in zip(self._buckets, self._trees, strict=True):
@@ -171,7 +171,7 @@ def _encode_btree_pages(
     for count, pages in zip(tree.counts, tree.pages, strict=True):
         elements = [next(items) for _ in range(count)]
         nodes.append((elements[0][0] if elements else b"", page))
-        yield count, encode_leaf(page, pages - 1, elements, flags).ljust(pages * PAGE_BYTES, b"\0")
+        yield count, encode_leaf_page(page, pages - 1, elements, flags).ljust(pages * PAGE_BYTES, b"\0")
         page += pages
     pages = tree.pages_per_branch_node
     for width in tree.levels:

@@ -35,7 +35,7 @@ _IDLE_PING_SECONDS: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
 
 
-def _no_request_handler(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler
+def _raise_no_request_handler(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler
     raise RuntimeError("this connection has no handler for requests")
 
 
@@ -56,7 +56,7 @@ class Connection:
         """Whether the connection is closed. If so, input is ignored, and the caller must write ``output`` and
         then close the transport.
         """
-        self.opened: Callable[[Stream, Headers], None] = _no_request_handler
+        self.opened: Callable[[Stream, Headers], None] = _raise_no_request_handler
         self._wake = wake
         self._now = now
         self._limits = limits
@@ -228,12 +228,12 @@ class Connection:
             self._write_trailers(stream)
 
     def is_congested(self) -> bool:
-        """Returns whether too much data is queued. Callers should then ``enqueue_capacity_waiter`` before
+        """Returns whether too much data is queued. Callers should then ``call_when_not_congested`` before
         producing more.
         """
         return self._queued + (self._unwritten if self.output else 0) > _MAX_QUEUED_BYTES
 
-    def enqueue_capacity_waiter(self, turn: Callable[[], bool]) -> None:
+    def call_when_not_congested(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
         returns False if it is no longer needed.
 
@@ -317,11 +317,11 @@ class Connection:
         self.streams.pop(stream.id, None)
         self._blocked.pop(stream, None)
         if not stream.remote_closed:
-            self._record_early_close(stream.id)
+            self._record_stream_closed_early(stream.id)
         if self._closing and not self.streams:
             self.closed = True
 
-    def _record_early_close(self, id_: int) -> None:
+    def _record_stream_closed_early(self, id_: int) -> None:
         """Records that this side closed the stream while the peer was still sending."""
         self._ended_early[id_] = None
         if len(self._ended_early) > _MAX_ENDED_STREAMS:
@@ -406,7 +406,7 @@ class Connection:
         if ended:
             stream.remote_closed = True
         elif not data:
-            self._count_overhead_frame("empty DATA frames")
+            self._count_frame_toward_flood_limit("empty DATA frames")
         if stream.receiver is not None:
             stream.receiver.on_data(data, ended=ended)
 
@@ -439,7 +439,7 @@ class Connection:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "CONTINUATION without HEADERS")
         _, first_flags, block = self._headers
         if not payload and not flags & frames.END_HEADERS:
-            self._count_overhead_frame("empty CONTINUATION frames")
+            self._count_frame_toward_flood_limit("empty CONTINUATION frames")
         block += payload
         if len(block) > self._limits.max_header_list:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too large")
@@ -461,7 +461,7 @@ class Connection:
         if self._closing:
             return
         if len(self.streams) >= self._limits.max_concurrent_streams:
-            self._record_early_close(id_)
+            self._record_stream_closed_early(id_)
             raise Http2StreamError(id_, ErrorCode.REFUSED_STREAM)
         stream = self.streams[id_] = Stream(id_, self._initial_window, self._limits.stream_window)
         ended = stream.remote_closed = bool(flags & frames.END_STREAM)
@@ -487,7 +487,7 @@ class Connection:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != 5:
             raise Http2StreamError(id_, ErrorCode.FRAME_SIZE_ERROR)
-        self._count_overhead_frame("priorities")
+        self._count_frame_toward_flood_limit("priorities")
 
     def _on_rst_stream(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         if len(payload) != 4:
@@ -497,7 +497,7 @@ class Connection:
         stream = self.streams.get(id_)
         if stream is None:
             return
-        self._count_overhead_frame("resets")
+        self._count_frame_toward_flood_limit("resets")
         stream.remote_closed = True
         self._remove_stream(stream)
         if stream.receiver is not None:
@@ -514,7 +514,7 @@ class Connection:
             return
         if len(payload) % 6:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "the length of SETTINGS is not a multiple of 6")
-        self._count_overhead_frame("settings")
+        self._count_frame_toward_flood_limit("settings")
         for start in range(0, len(payload), 6):
             key = int.from_bytes(payload[start : start + 2], "big")
             self._on_setting(key, int.from_bytes(payload[start + 2 : start + 6], "big"))
@@ -590,7 +590,7 @@ class Connection:
             self._adjust_send_window(stream, increment)
         self._send_queued_data()
 
-    def _count_overhead_frame(self, what: str) -> None:
+    def _count_frame_toward_flood_limit(self, what: str) -> None:
         """Counts a frame that is cheap for the peer to send but costly to handle. Fails the connection if the
         count exceeds a limit. The limit grows by one with each completed response.
         """

@@ -20,14 +20,14 @@ async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
         options = [f"mode={0o777 if group is None else 0o2777:o}"]
         if group is not None:
             options.append(f"gid={group}")
-        if size := _memory_size(source, context):
+        if size := _tmpfs_size_limit(source, context):
             options.append(f"size={size}")
         script = 'mountpoint -q "$1" || mount -t tmpfs -o "$2" tmpfs "$1"'
         await context.run("sh", "-c", script, "sh", str(folder), ",".join(options))
     return MountSource(folder)
 
 
-def _memory_size(source: EmptyDirVolumeSource, context: VolumeSetupContext) -> int:
+def _tmpfs_size_limit(source: EmptyDirVolumeSource, context: VolumeSetupContext) -> int:
     """Returns the smallest of the volume's size limit, the pod's memory limit and the node's memory, in bytes."""
     sizes = [
         value(each) for each in (source.size_limit, context.allocatable.get("memory")) if each is not None

@@ -11,11 +11,11 @@ from kube.apimachinery.time import to_seconds
 from kube.client.pod_token import request_pod_token
 from kube.client.typed import TypedClient
 from kube.kubelet.containers.downward import PodRuntimeInfo
-from kube.kubelet.containers.security_context import common_run_as_user
+from kube.kubelet.containers.security_context import uid_shared_by_all_containers
 from kube.kubelet.objects.data import read_config_map_or_secret_data
 from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.volumes.atomic_writer import FileProjection, Files
-from kube.kubelet.volumes.files import DEFAULT_MODE, build_downward_api_files, build_files_for_items
+from kube.kubelet.volumes.files import DEFAULT_MODE, build_downward_api_files, map_keys_to_volume_files
 from kube.kubelet.volumes.pod_certificates import PodCertificateManager
 from kube.kubelet.volumes.trust_bundles import BUNDLE_LIFETIME, get_trust_anchors
 
@@ -40,10 +40,10 @@ class ProjectedVolumeBuilder:
         """
         if (config := volume.config_map) is not None:
             data = await read_config_map_or_secret_data(self._reader, ConfigMap, config.name, facts.pod)
-            return build_files_for_items(data, config.items, config.default_mode), inf
+            return map_keys_to_volume_files(data, config.items, config.default_mode), inf
         if (secret := volume.secret) is not None:
             data = await read_config_map_or_secret_data(self._reader, Secret, secret.secret_name, facts.pod)
-            return build_files_for_items(data, secret.items, secret.default_mode), inf
+            return map_keys_to_volume_files(data, secret.items, secret.default_mode), inf
         if (downward := volume.downward_api) is not None:
             return build_downward_api_files(downward.items, facts, downward.default_mode), inf
         assert volume.projected is not None
@@ -51,7 +51,9 @@ class ProjectedVolumeBuilder:
         expires = inf
         for index, source in enumerate(volume.projected.sources):
             place = volume.name, index
-            added, until = await self._build_source_files(source, volume.projected.default_mode, facts, place)
+            added, until = await self._build_files_for_projection(
+                source, volume.projected.default_mode, facts, place
+            )
             files |= added
             expires = min(expires, until)
         return files, expires
@@ -60,7 +62,7 @@ class ProjectedVolumeBuilder:
         """Drops the certificates of a pod that was removed."""
         self._certificates.forget_pod(uid)
 
-    async def _build_source_files(
+    async def _build_files_for_projection(
         self, source: VolumeProjection, mode: int | None, facts: PodRuntimeInfo, place: tuple[str, int]
     ) -> tuple[Files, float]:
         """Returns the files and expiry time of one projected source. ``place`` is the volume name and the
@@ -70,13 +72,13 @@ class ProjectedVolumeBuilder:
             data = await read_config_map_or_secret_data(
                 self._reader, ConfigMap, source.config_map.name, facts.pod
             )
-            return build_files_for_items(data, source.config_map.items, mode), inf
+            return map_keys_to_volume_files(data, source.config_map.items, mode), inf
         if source.secret is not None:
             data = await read_config_map_or_secret_data(self._reader, Secret, source.secret.name, facts.pod)
-            return build_files_for_items(data, source.secret.items, mode), inf
+            return map_keys_to_volume_files(data, source.secret.items, mode), inf
         if source.downward_api is not None:
             return build_downward_api_files(source.downward_api.items, facts, mode), inf
-        owner, context = common_run_as_user(facts.pod), facts.pod.spec.security_context
+        owner, context = uid_shared_by_all_containers(facts.pod), facts.pod.spec.security_context
         is_private = owner is not None or (context is not None and context.fs_group is not None)
         private = _OWNER_ONLY_FILE_MODE if is_private else DEFAULT_MODE if mode is None else mode
         if (bundle := source.cluster_trust_bundle) is not None:

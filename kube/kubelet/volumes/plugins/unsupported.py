@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec.structs import fields
 
-from kube.api.helpers.csi_migration import migrated_plugin
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.types.core_v1 import PersistentVolumeSpec, Volume
 
 _SUPPORTED_VOLUMES_HINT: Final = "use a PVC with the StorageClass standard, a hostPath or an emptyDir"
@@ -12,7 +12,7 @@ _SUPPORTED_VOLUMES_HINT: Final = "use a PVC with the StorageClass standard, a ho
 
 def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueError:
     """Returns the error to raise. Its message begins with upstream's wording."""
-    if (served := volume.csi or migrated_plugin(volume)) is not None:
+    if (served := volume.csi or find_csi_migrated_plugin(volume)) is not None:
         return ValueError(
             f"driver name {served.driver} not found in the list of registered CSI drivers. "
             f"This node can't run CSI drivers: {_SUPPORTED_VOLUMES_HINT}"

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from kube.api.helpers.csi_migration import DRIVERS, migrated_plugin
+from kube.api.helpers.csi_migration import DRIVERS, find_csi_migrated_plugin
 from kube.api.helpers.csi_translation import translate_inline_to_csi, translate_pv_to_csi
 from kube.api.helpers.volumes import get_pvc_storage_class_name
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
@@ -37,7 +37,7 @@ class AttachedVolumeTracker:
         self._attachments: dict[str, dict[str, VolumeAttachment]] = {}
         """The VolumeAttachments, by node name and attachment name."""
         self._pods = handle.columns.volumes
-        self._stale = self._pods.track_changed_nodes()
+        self._stale = self._pods.subscribe_to_changed_nodes()
         self._names: list[str] = []
         """The name of the node at each index, as of the last count."""
         self._by_pods: dict[int, Volumes] = {}
@@ -62,12 +62,12 @@ class AttachedVolumeTracker:
         elif isinstance(obj, PersistentVolume) and (reference := obj.spec.claim_ref) is not None:
             self._stale.update(self._pods.nodes_using_pvc(object_key(reference.namespace, reference.name)))
 
-    def counts_for_driver(self, driver: str) -> Ints | None:
+    def volume_counts_for_driver(self, driver: str) -> Ints | None:
         """Returns the number of the driver's volumes on each node, or None if no node has such a volume."""
         self._mark_changed_nodes_stale()
-        return self._get_count_array(driver) if driver in self._totals else None
+        return self._get_volume_counts_by_node(driver) if driver in self._totals else None
 
-    def _get_count_array(self, driver: str) -> Ints:
+    def _get_volume_counts_by_node(self, driver: str) -> Ints:
         """Returns an array with the driver's volume count for each node. Grows the array if nodes have been added."""
         total = self._totals.get(driver)
         if total is None or len(total) < self._columns.capacity:
@@ -84,7 +84,7 @@ class AttachedVolumeTracker:
         columns = self._columns
         if self._pods is not columns.volumes:  # the columns were rebuilt
             self._pods = columns.volumes
-            self._stale = self._pods.track_changed_nodes()
+            self._stale = self._pods.subscribe_to_changed_nodes()
             self._names = []
         if self._names != columns.names:
             pairs = enumerate(zip_longest(self._names, columns.names))
@@ -106,7 +106,7 @@ class AttachedVolumeTracker:
         }
         counts = Counter({**others, **found}.values())
         for driver in self._counted.pop(row, {}) | counts:
-            self._get_count_array(driver)[row] = counts.get(driver, 0)
+            self._get_volume_counts_by_node(driver)[row] = counts.get(driver, 0)
         self._by_pods.pop(row, None)
         if counts:
             self._by_pods[row], self._counted[row] = found, counts
@@ -161,7 +161,7 @@ def _pv_driver_and_handle(volume: PersistentVolume | None, source: Any) -> tuple
     """Returns the volume's CSI driver and handle, or two empty strings if it doesn't count toward volume
     limits. ``source`` is checked for an in-tree volume type that has been migrated to CSI.
     """
-    plugin = migrated_plugin(source)
+    plugin = find_csi_migrated_plugin(source)
     if (
         volume is None
         or volume.spec.csi is None

@@ -103,7 +103,7 @@ class NodeVolumeLimits(VectorPlugin):
         rejected: Bools = np.zeros(view.columns.size, np.bool_)
         for driver in set(wanted.values()):
             present, limits = (
-                self._attached.counts_for_driver(driver),
+                self._attached.volume_counts_for_driver(driver),
                 self._limits_for_driver(driver, view.columns),
             )
             if present is None:

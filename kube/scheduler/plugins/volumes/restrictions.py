@@ -32,7 +32,7 @@ _STATUSES: Final = {
 _DISK, _CLAIM = _STATUSES
 
 
-class _ExclusivePvcState(Struct):
+class _ReadWriteOncePodPvcState(Struct):
     """The names of the pod's ReadWriteOncePod PVCs, and the number of uses of these PVCs by other pods."""
 
     names: frozenset[str]
@@ -53,7 +53,7 @@ class VolumeRestrictions(VectorPlugin):
         own = self._exclusive_pvc_names(pod.pod)
         return (
             None
-            if own or isinstance(own, str) or any(map(_disk_keys_and_shareability, pod.pod.spec.volumes))
+            if own or isinstance(own, str) or any(map(_disk_ids_with_shareable_flag, pod.pod.spec.volumes))
             else ()
         )
 
@@ -74,9 +74,9 @@ class VolumeRestrictions(VectorPlugin):
             return None, unresolvable(own)
         namespace, volumes = pod.pod.metadata.namespace, self._columns.volumes
         users = sum(any(True for _ in volumes.nodes_using_pvc(f"{namespace}/{name}")) for name in own)
-        if not users and not any(map(_disk_keys_and_shareability, pod.pod.spec.volumes)):
+        if not users and not any(map(_disk_ids_with_shareable_flag, pod.pod.spec.volumes)):
             return None, SKIP
-        state.write(self.name, _ExclusivePvcState(own, users))
+        state.write(self.name, _ReadWriteOncePodPvcState(own, users))
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
@@ -88,7 +88,7 @@ class VolumeRestrictions(VectorPlugin):
     def _update_exclusive_pvc_user_count(
         self, state: CycleState, pod: PodInfo, other: Pod, sign: int
     ) -> bool:
-        claims: _ExclusivePvcState = state.read(self.name)
+        claims: _ReadWriteOncePodPvcState = state.read(self.name)
         if not claims.names or other.metadata.namespace != pod.pod.metadata.namespace:
             return False
         shared = sum(name in claims.names for name in _pvc_names(other))
@@ -96,9 +96,9 @@ class VolumeRestrictions(VectorPlugin):
         return shared > 0
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
-        claims: _ExclusivePvcState = state.read(self.name)
+        claims: _ReadWriteOncePodPvcState = state.read(self.name)
         codes = np.full(view.size, _CLAIM if claims.users > 0 else 0, np.int64)
-        if any(map(_disk_keys_and_shareability, pod.pod.spec.volumes)):
+        if any(map(_disk_ids_with_shareable_flag, pod.pod.spec.volumes)):
             pods = self._columns.volumes.pods
             for index, row in enumerate(view.row_numbers()):
                 if any(_have_disk_conflict(pod.pod, other) for other in pods.get(row, {}).values()):
@@ -126,7 +126,7 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
     return [source.claim_name for source in sources if source is not None]
 
 
-def _disk_keys_and_shareability(volume: Volume) -> list[tuple[Any, bool]]:
+def _disk_ids_with_shareable_flag(volume: Volume) -> list[tuple[Any, bool]]:
     """Returns (disk key, whether the disk can be shared) pairs for a volume. Pods on one node can share a
     disk only if it is read-only.
 
@@ -145,11 +145,11 @@ def _disk_keys_and_shareability(volume: Volume) -> list[tuple[Any, bool]]:
 
 def _have_disk_conflict(pod: Pod, other: Pod) -> bool:
     """Returns whether both pods use the same disk and at least one of them writes to it."""
-    taken = [disk for volume in other.spec.volumes for disk in _disk_keys_and_shareability(volume)]
+    taken = [disk for volume in other.spec.volumes for disk in _disk_ids_with_shareable_flag(volume)]
     return any(
         identity == theirs and not (shared and also_shared)
         for volume in pod.spec.volumes
-        for identity, shared in _disk_keys_and_shareability(volume)
+        for identity, shared in _disk_ids_with_shareable_flag(volume)
         for theirs, also_shared in taken
     )
 

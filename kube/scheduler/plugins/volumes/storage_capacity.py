@@ -29,7 +29,7 @@ class StorageCapacities:
     ) -> Bools:
         """Returns a mask of the nodes with access to enough capacity for the PVC."""
         found = np.zeros(columns.size, np.bool_)
-        for capacity in self._sufficient_capacities(claim, storage_class):
+        for capacity in self._storage_capacities_fitting_pvc(claim, storage_class):
             found |= _match_topology(capacity.node_topology, columns)
         return found
 
@@ -38,14 +38,14 @@ class StorageCapacities:
     ) -> Sizes:
         """Returns, for each node, the size in bytes of the largest accessible storage that can hold the PVC."""
         found = np.zeros(columns.size)
-        for each in self._sufficient_capacities(claim, storage_class):
+        for each in self._storage_capacities_fitting_pvc(claim, storage_class):
             if each.capacity is not None:
                 np.maximum(
                     found, value(each.capacity), out=found, where=_match_topology(each.node_topology, columns)
                 )
         return found
 
-    def _sufficient_capacities(
+    def _storage_capacities_fitting_pvc(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass
     ) -> list[CSIStorageCapacity]:
         name, size = storage_class.metadata.name, requested_storage(claim)

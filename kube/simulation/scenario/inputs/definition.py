@@ -143,7 +143,7 @@ class WorkloadCpuLoad(Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     """A quantity, or the path of a CSV file with a time series."""
 
 
-class ScenarioResultLimits(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
+class ScenarioExpectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
     """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every workload."""
 
     workload: str = ""
@@ -180,7 +180,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     workloads: Annotated[tuple[ScenarioWorkload, ...], Meta(min_length=1)] = ()
     load: tuple[WorkloadCpuLoad, ...] = ()
     steps: tuple[AdminAction, ...] = ()
-    expect: tuple[ScenarioResultLimits, ...] = ()
+    expect: tuple[ScenarioExpectation, ...] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -32,7 +32,7 @@ from kube.simulation.scenario.inputs.arrivals import TracePodBatch
 from kube.simulation.scenario.inputs.definition import Manifest, Scenario
 from kube.simulation.scenario.inputs.manifest_files import read_manifests
 from kube.simulation.scenario.inputs.manifests import DEFAULT_TASK_POD, prepare_workload_objects
-from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
+from kube.simulation.scenario.inputs.omissions import format_note_listing_names
 from kube.simulation.scenario.inputs.origin import SourceCluster, register_crd_resources
 from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
@@ -121,7 +121,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
                 index: tuple(pair for pair in pairs if not unwanted(pair[1]))
                 for index, pairs in self.applied.items()
             },
-            notes=(*self.notes, *format_note_if_any_names(why, names)),
+            notes=(*self.notes, *format_note_listing_names(why, names)),
         )
 
     def with_scheduler(self, file: Path) -> "LoadedScenario":
@@ -168,7 +168,7 @@ def load_scenario_from_bytes(data: bytes, path: Path, origin: SourceCluster | No
         _load_source_cluster,
         _load_manifests,
         _load_traces,
-        _resolve_step_and_expect_targets,
+        _resolve_scenario_object_references,
         _load_cpu_usage,
         _load_scheduler_config,
     ):
@@ -227,7 +227,7 @@ def _load_manifests(loaded: LoadedScenario) -> LoadedScenario:
     applied = {int(place[1]): pairs for place, pairs in found.items() if place[0] == "steps"}
     notes = (
         *loaded.notes,
-        *format_note_if_any_names("Left out, because the scenario has no CRD for these kinds", undefined),
+        *format_note_listing_names("Left out, because the scenario has no CRD for these kinds", undefined),
     )
     return replace(loaded, objects=objects, applied=applied, notes=notes)
 
@@ -284,7 +284,7 @@ def _find_object_by_reference(
         raise loaded.build_field_error(place, str(error)) from None
 
 
-def _resolve_step_and_expect_targets(loaded: LoadedScenario) -> LoadedScenario:
+def _resolve_scenario_object_references(loaded: LoadedScenario) -> LoadedScenario:
     """Returns the scenario with the object references in its steps and expectations resolved."""
     nodes = [
         (obj.metadata.name, obj.metadata.labels) for obj in loaded.all_objects() if isinstance(obj, Node)

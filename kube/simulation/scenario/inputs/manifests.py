@@ -38,7 +38,7 @@ def prepare_workload_objects(objects: Sequence[Any], workload: str) -> tuple[Any
     )
 
 
-def copy_objects_for_arrival(
+def instantiate_workload_copy(
     objects: Sequence[Any], number: int, task: TracePodBatch, table: ResourceTable
 ) -> tuple[Any, ...]:
     """Returns the copies of the objects to create for arrival ``number``."""

@@ -27,12 +27,14 @@ def calls_external_server(obj: Any) -> bool:
     return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
 
 
-def format_note_if_any_names(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
+def format_note_listing_names(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
     """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no names."""
     return (f"{sentence}: {format_name_list(list(dict.fromkeys(names)))}",) if names else ()
 
 
-def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Iterator[str]:
+def describe_unsimulated_features(
+    objects: Sequence[Any], schedulers: Collection[str] | None
+) -> Iterator[str]:
     """Yields notes on what is not simulated. ``schedulers`` names the running schedulers, or is None if they
     are unknown.
     """
@@ -41,7 +43,7 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
         for obj in objects
         if (spec := get_workload_pod_spec(obj)) and controller_of(obj.metadata) is None
     }
-    yield from format_note_if_any_names(
+    yield from format_note_listing_names(
         "No operator runs, so nothing acts on the objects of these kinds",
         [
             obj.kind
@@ -51,15 +53,15 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
     )
     for absent in sorted({spec.scheduler_name for spec in specs.values()} - {"", *(schedulers or ())}):
         if schedulers is not None:
-            yield from format_note_if_any_names(
+            yield from format_note_listing_names(
                 f"The scheduler {absent} does not run, so no node is found for new pods of",
                 [name for name, spec in specs.items() if spec.scheduler_name == absent],
             )
-    yield from format_note_if_any_names(
+    yield from format_note_listing_names(
         "Nothing opens the readiness gates or scheduling gates of new pods of",
         [name for name, spec in specs.items() if spec.readiness_gates or spec.scheduling_gates],
     )
-    yield from format_note_if_any_names(
+    yield from format_note_listing_names(
         "No driver provisions volumes for these StorageClasses",
         [
             obj.metadata.name
@@ -67,7 +69,7 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
             if isinstance(obj, StorageClass) and obj.provisioner not in (*PROVISIONERS, NO_PROVISIONER)
         ],
     )
-    yield from format_note_if_any_names(
+    yield from format_note_listing_names(
         "Only the scenario's node groups with min and max are scaled, because these autoscalers do not run",
         [
             name

@@ -61,7 +61,7 @@ def rename_objects(objects: Sequence[Any], number: int, table: ResourceTable) ->
     for obj in objects:
         tree = _rewrite_references(parse_json(serializer.encode(obj)), "", names)
         tree["metadata"]["name"] = names[obj.kind, obj.metadata.name]
-        for labels in _pod_label_maps(tree):
+        for labels in _pod_label_and_selector_dicts(tree):
             labels[COPY_LABEL] = str(number)
         made.append(
             resource_for_kind(table, obj.api_version, obj.kind).objects.decode(serializer.encode(tree))
@@ -84,7 +84,7 @@ def _rewrite_references(tree: Any, field: str, names: Mapping[tuple[str, str], s
     }
 
 
-def _pod_label_maps(tree: dict[str, Any]) -> list[dict[str, str]]:
+def _pod_label_and_selector_dicts(tree: dict[str, Any]) -> list[dict[str, str]]:
     """Returns the object's pod label maps and pod selector maps, for the caller to modify."""
     kind, spec, found = tree["kind"], tree.get("spec") or {}, []
     if kind in _KINDS_WITH_SELECTOR and isinstance(spec.get("selector"), dict):

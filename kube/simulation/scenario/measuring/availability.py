@@ -16,7 +16,7 @@ from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSe
 from kube.api.types.core_v1 import Pod, ReplicationController
 from kube.apimachinery.meta.accessor import controller_of, has_condition
 from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, WORKLOAD_LABEL
-from kube.simulation.scenario.measuring.periods import PeriodGauge
+from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
 from kube.simulation.scenario.names import object_reference
 from kube.why.evidence import Finding, PodEvidence
 from kube.why.findings import collect_findings
@@ -39,7 +39,7 @@ def is_long_running_workload(obj: Any) -> bool:
     return isinstance(obj, CONTROLLERS) and (owner is None or owner.kind != "Deployment")
 
 
-class GapRecord(Struct, kw_only=True):
+class AvailabilityGapRecord(Struct, kw_only=True):
     """An interval during which a workload has fewer ready replicas than desired."""
 
     begin: float
@@ -77,11 +77,11 @@ class WorkloadAvailabilityStats:
         self.namespace: str = obj.metadata.namespace
         self.workload: str = template.metadata.labels.get(WORKLOAD_LABEL, "")
         self.initial = self.ready = self.desired = 0
-        self.ready_level, self.desired_level = PeriodGauge(length), PeriodGauge(length)
+        self.ready_level, self.desired_level = TimeWeightedGauge(length), TimeWeightedGauge(length)
         self.unready: dict[str, Pod] = {}
         """The pods that are not ready, keyed by UID."""
-        self.gap: GapRecord | None = None
-        self.gaps: list[GapRecord] = []
+        self.gap: AvailabilityGapRecord | None = None
+        self.gaps: list[AvailabilityGapRecord] = []
         """The worst gaps so far."""
         self.gap_count = 0
         self.fewest: int | None = None
@@ -95,16 +95,16 @@ class WorkloadAvailabilityStats:
             if not self.ready:
                 gap.downtime += now - self._since
             if now - gap.begin >= MIN_UNREADY_SECONDS:  # shorter gaps only mean that new pods are starting
-                self._update_gap_lowest_ratio(gap)
+                self._update_lowest_ready_ratio(gap)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
         self.ready_level.set(now, ready)
         self.desired_level.set(now, desired)
         if ready < desired:
-            gap = self.gap = gap or GapRecord(begin=now, fewest=desired)
+            gap = self.gap = gap or AvailabilityGapRecord(begin=now, fewest=desired)
             if is_loss:
                 gap.has_lost = True
-                self._update_gap_lowest_ratio(gap)
+                self._update_lowest_ready_ratio(gap)
         elif gap is not None:
             self.gap, gap.end = None, now
             if (
@@ -120,15 +120,15 @@ class WorkloadAvailabilityStats:
         """
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
-            self._update_gap_lowest_ratio(self.gap)
+            self._update_lowest_ready_ratio(self.gap)
             self._record_availability_gap(self.gap, now)
 
-    def _update_gap_lowest_ratio(self, gap: GapRecord) -> None:
+    def _update_lowest_ready_ratio(self, gap: AvailabilityGapRecord) -> None:
         gap.fewest = min(gap.fewest, self.ready)
         if self.ready / self.desired < gap.lowest_ready_ratio:
             gap.ready, gap.desired = self.ready, self.desired
 
-    def _record_availability_gap(self, gap: GapRecord, now: float) -> None:
+    def _record_availability_gap(self, gap: AvailabilityGapRecord, now: float) -> None:
         self.gap_count += 1
         self.fewest = gap.fewest if self.fewest is None else min(self.fewest, gap.fewest)
         self.lowest = min(self.lowest, gap.lowest_ready_ratio)
@@ -144,7 +144,7 @@ class ReplicaLoss(Struct):
 
     before: int
     fewest: int
-    gap: GapRecord
+    gap: AvailabilityGapRecord
 
 
 Losses = dict[WorkloadAvailabilityStats, ReplicaLoss]

@@ -14,7 +14,12 @@ from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_am
 from kube.api.types.core_v1 import Node, Pod, PodCondition
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.quantity import NANO
-from kube.simulation.scenario.measuring.periods import PERIODS, DurationHistogram, PeriodCounter, PeriodGauge
+from kube.simulation.scenario.measuring.periods import (
+    PERIODS,
+    DurationHistogram,
+    PeriodCounter,
+    TimeWeightedGauge,
+)
 
 WORKLOAD_LABEL: Final = "simulate.kube-actors.dev/workload"
 """The pod label that names the scenario workload the pod belongs to."""
@@ -85,9 +90,9 @@ class NodeRecord:
         """Whether the node is ready and not cordoned."""
         self.allocatable: Amounts = {}
         self.requested: Amounts = {}
-        self.fullness = PeriodGauge(length)
-        self.readiness = PeriodGauge(length)
-        self.presence = PeriodGauge(length)
+        self.fullness = TimeWeightedGauge(length)
+        self.readiness = TimeWeightedGauge(length)
+        self.presence = TimeWeightedGauge(length)
 
     def update(self, now: float) -> None:
         share = 0.0
@@ -105,15 +110,15 @@ class StatsCollector:
         """``workloads`` determines the order of the workload records."""
         self.length = length = duration / PERIODS
         """The length of a period in seconds."""
-        self.stages = {each: PeriodGauge(length) for each in PodStage}
+        self.stages = {each: TimeWeightedGauge(length) for each in PodStage}
         self.bound = PeriodCounter(length)
         self.turned_away = PeriodCounter(length)
         """Counts of scheduling attempts that found no node."""
         self.workloads: dict[str, WorkloadPodStats] = defaultdict(WorkloadPodStats)
         self.workloads.update({name: WorkloadPodStats() for name in workloads})
         self.nodes: dict[str, NodeRecord] = {}
-        self.requested: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
-        self.allocatable: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
+        self.requested: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
+        self.allocatable: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         """Each resource's total allocatable amount on the nodes that are ready and not cordoned.
         ``requested`` covers the same nodes.
         """
@@ -148,7 +153,7 @@ class StatsCollector:
         if before is not after:
             self._record_stage_change(now, record, before, after, pod)
         if pod.metadata.uid in self.waiting and (new is None or new.spec.node_name):
-            self.end_scheduling_wait(now, pod)
+            self.record_scheduling_wait_time(now, pod)
             if new is not None:
                 self.bound.add(now)
         self._update_node_requests(now, old, new)
@@ -170,7 +175,7 @@ class StatsCollector:
             elif not _is_deleted_by_pod_gc(pod):
                 record.failed += 1
 
-    def end_scheduling_wait(self, now: float, pod: Pod) -> None:
+    def record_scheduling_wait_time(self, now: float, pod: Pod) -> None:
         """Records the pod's scheduling wait, once it is bound or has stopped waiting for another reason."""
         since = self.waiting.pop(pod.metadata.uid)
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
@@ -225,7 +230,7 @@ class StatsCollector:
     # ---- nodes
 
     def _update_node_requests(self, now: float, old: Pod | None, new: Pod | None) -> None:
-        before, after = _occupied_node_name(old), _occupied_node_name(new)
+        before, after = _node_name_unless_finished(old), _node_name_unless_finished(new)
         if before == after and (old is None or new is None or old.spec is new.spec or old.spec == new.spec):
             return
         for name, pod, sign in ((before, old, -1), (after, new, 1)):
@@ -293,11 +298,13 @@ def _restart_count(pod: Pod) -> int:
     return sum([each.restart_count for each in pod.status.container_statuses])
 
 
-def _occupied_node_name(pod: Pod | None) -> str:
+def _node_name_unless_finished(pod: Pod | None) -> str:
     """Returns the name of the node whose resources the pod uses, or an empty string."""
     return "" if pod is None or pod.status.phase in (SUCCEEDED, FAILED) else pod.spec.node_name
 
 
-def _add_resource_amounts(now: float, levels: dict[str, PeriodGauge], more: Amounts, sign: int = 1) -> None:
+def _add_resource_amounts(
+    now: float, levels: dict[str, TimeWeightedGauge], more: Amounts, sign: int = 1
+) -> None:
     for name, amount in more.items():
         levels[name].add(now, sign * amount / NANO)

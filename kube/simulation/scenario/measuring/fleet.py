@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Final
 
 from kube.api.types.core_v1 import Node
-from kube.simulation.scenario.measuring.periods import PeriodGauge
+from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
 
 _HOUR: Final = 3600
 
@@ -15,14 +15,14 @@ class NodeCostTracker:
 
     def __init__(self, length: float, classify: Callable[[Node], tuple[str, float | None]]) -> None:
         """``classify`` takes a node and returns (node group, hourly price). The price is None if it is unknown."""
-        self.groups: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
+        self.groups: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         self.unpriced: dict[str, None] = {}
         """The names of the nodes without a price."""
         self.is_priced = False
         """Whether any node has a price."""
         self._classify = classify
-        self._nodes = PeriodGauge(length)
-        self._spending = PeriodGauge(length)
+        self._nodes = TimeWeightedGauge(length)
+        self._spending = TimeWeightedGauge(length)
         self._present: dict[str, tuple[str, float]] = {}
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
@@ -42,7 +42,7 @@ class NodeCostTracker:
         self._spending.add(now, sign * price)
 
     def node_hours(self, now: float) -> float:
-        return self._nodes.value_seconds_until(now) / _HOUR
+        return self._nodes.time_integral_until(now) / _HOUR
 
     def total_cost(self, now: float) -> float | None:
-        return self._spending.value_seconds_until(now) / _HOUR if self.is_priced else None
+        return self._spending.time_integral_until(now) / _HOUR if self.is_priced else None

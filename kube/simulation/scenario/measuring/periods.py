@@ -12,7 +12,7 @@ _LOG_BUCKET_WIDTH: Final = log(1.05)
 _FIRST_BUCKET_SECONDS: Final = 0.001
 
 
-class PeriodGauge:
+class TimeWeightedGauge:
     """A gauge that records its time-weighted mean for each period."""
 
     __slots__ = ("_areas", "_length", "_since", "highest", "value")
@@ -42,7 +42,7 @@ class PeriodGauge:
             for period in range(count_started_periods(now, length))
         ]
 
-    def value_seconds_until(self, now: float) -> float:
+    def time_integral_until(self, now: float) -> float:
         """Returns the integral of the value over time, in value-seconds."""
         self._accumulate_until(now)
         return sum(self._areas)

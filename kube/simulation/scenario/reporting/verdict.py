@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kube.simulation.scenario.reporting.words import (
+    format_approximate_duration,
     format_duration,
-    format_duration_or_moment,
     format_number,
     format_percent,
     format_percent_floor,
@@ -46,7 +46,7 @@ def describe_problems(result: Result) -> list[str]:
         (
             states[3],
             "workload",
-            f"had no service for {'up to ' * (longest >= 1)}{format_duration_or_moment(longest)}",
+            f"had no service for {'up to ' * (longest >= 1)}{format_approximate_duration(longest)}",
         ),
         (states[2], "workload", "ended with too few replicas"),
         (states[1], "workload", "had too few replicas for a while"),
@@ -167,8 +167,8 @@ def _describe_gap(gap: AvailabilityGap, each: Availability) -> str:
     if gap.ready:
         state = f"{gap.ready} of {gap.desired} ready"
     else:
-        state = f"without service for {format_duration_or_moment(gap.downtime)}"
-    return f"{state} at {format_duration(gap.begin)}, recovered after {format_duration_or_moment(gap.end - gap.begin)}."
+        state = f"without service for {format_approximate_duration(gap.downtime)}"
+    return f"{state} at {format_duration(gap.begin)}, recovered after {format_approximate_duration(gap.end - gap.begin)}."
 
 
 def describe_steps(result: Result) -> Iterator[str]:

@@ -10,7 +10,7 @@ def format_duration(seconds: float) -> str:
     return f"{seconds:.1g}s" if 0 < seconds < 1 else human_duration(seconds)
 
 
-def format_duration_or_moment(seconds: float) -> str:
+def format_approximate_duration(seconds: float) -> str:
     """Formats a duration, or returns "a moment" if it is under a second. The simulation is not accurate
     enough to report such short times.
     """

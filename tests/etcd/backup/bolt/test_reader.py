@@ -17,8 +17,8 @@ from kube.etcd.backup.bolt.pages import (
     MetaPage,
     encode_branch_page,
     encode_inline_leaf,
-    encode_leaf,
-    encode_meta,
+    encode_leaf_page,
+    encode_meta_page,
     fnv1a,
 )
 from kube.etcd.backup.bolt.reader import BoltDatabase, CorruptFileError
@@ -29,15 +29,15 @@ def made(page_bytes: int = PAGE_BYTES, **root: bytes) -> bytearray:
     between.
     """
     rows = sorted((name.encode(), value) for name, value in root.items())
-    leaf = encode_leaf(3, 0, rows, BUCKET_ELEMENT)
+    leaf = encode_leaf_page(3, 0, rows, BUCKET_ELEMENT)
     pages = [
-        encode_meta(0, MetaPage(page_bytes, 3, NO_FREELIST, 8, 7)),
-        encode_meta(1, MetaPage(page_bytes, 9, NO_FREELIST, 8, 6)),
+        encode_meta_page(0, MetaPage(page_bytes, 3, NO_FREELIST, 8, 7)),
+        encode_meta_page(1, MetaPage(page_bytes, 9, NO_FREELIST, 8, 6)),
         b"free",
         leaf,
         encode_branch_page(4, 0, [(b"a", 5), (b"m", 6)]),
-        encode_leaf(5, 0, [(b"a", b"1"), (b"b", b"2")]),
-        encode_leaf(6, 1, [(b"m", bytes(page_bytes)), (b"n", b"")]),
+        encode_leaf_page(5, 0, [(b"a", b"1"), (b"b", b"2")]),
+        encode_leaf_page(6, 1, [(b"m", bytes(page_bytes)), (b"n", b"")]),
         b"",
     ]
     return bytearray(b"".join(page.ljust(page_bytes, b"\0") for page in pages))
@@ -73,7 +73,7 @@ def test_a_bucket_can_be_walked_more_than_once() -> None:
 
 
 def test_a_bucket_within_a_bucket_is_a_key_without_a_value() -> None:
-    nested = BUCKET.pack(0, 0) + encode_leaf(0, 0, [(b"x", INLINE)], BUCKET_ELEMENT)
+    nested = BUCKET.pack(0, 0) + encode_leaf_page(0, 0, [(b"x", INLINE)], BUCKET_ELEMENT)
     database = BoltDatabase(memoryview(made(outer=nested)))
     [(_, outer)] = database.buckets()
     assert [(key, bytes(value)) for key, value in outer.items()] == [(b"x", b"")]
@@ -84,7 +84,7 @@ def test_a_bucket_within_a_bucket_is_a_key_without_a_value() -> None:
 def metas(first: MetaPage | None, second: MetaPage | None, page_bytes: int = PAGE_BYTES) -> bytes:
     data = made(page_bytes, out=TREE)
     for page, meta in enumerate((first, second)):
-        encoded = bytes(page_bytes) if meta is None else encode_meta(page, meta)
+        encoded = bytes(page_bytes) if meta is None else encode_meta_page(page, meta)
         data[page * page_bytes : (page + 1) * page_bytes] = encoded
     return bytes(data)
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube.etcd.backup.bolt.pages import BRANCH, FREELIST, LEAF, META, PAGE, PAGE_BYTES, decode_meta
+from kube.etcd.backup.bolt.pages import BRANCH, FREELIST, LEAF, META, PAGE, PAGE_BYTES, decode_meta_page
 from kube.etcd.backup.bolt.reader import BoltDatabase
 from kube.etcd.backup.bolt.writer import LEAF_BYTES, BulkWriter
 
@@ -115,7 +115,7 @@ def _reached(data: bytes, page: int) -> Iterator[int]:
 
 def test_both_metas_are_sound_and_alike() -> None:
     data = written(SHAPES["inline"])
-    first, second = (decode_meta(data[at : at + 100]) for at in (0, PAGE_BYTES))
+    first, second = (decode_meta_page(data[at : at + 100]) for at in (0, PAGE_BYTES))
     assert not isinstance(first, str)
     assert not isinstance(second, str)
     assert (first.transaction, second.transaction) == (0, 1)

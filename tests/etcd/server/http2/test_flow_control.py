@@ -65,7 +65,7 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
         answered += 1
     assert answered == 9
     turns: list[str] = []
-    connection.enqueue_capacity_waiter(lambda: bool(turns.append("next") or True))
+    connection.call_when_not_congested(lambda: bool(turns.append("next") or True))
     connection.wake_next_waiter()
     assert not turns
     connection.output = []

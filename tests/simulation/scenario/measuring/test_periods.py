@@ -4,11 +4,16 @@ import random
 
 import pytest
 
-from kube.simulation.scenario.measuring.periods import PERIODS, DurationHistogram, PeriodCounter, PeriodGauge
+from kube.simulation.scenario.measuring.periods import (
+    PERIODS,
+    DurationHistogram,
+    PeriodCounter,
+    TimeWeightedGauge,
+)
 
 
 def test_a_level_has_the_mean_of_each_period() -> None:
-    level = PeriodGauge(10.0)
+    level = TimeWeightedGauge(10.0)
     level.add(5.0, 4)
     level.add(15.0, -2)
     level.set(32.0, 0)
@@ -18,7 +23,7 @@ def test_a_level_has_the_mean_of_each_period() -> None:
 
 def test_the_mean_over_a_run_does_not_depend_on_the_periods() -> None:
     chance = random.Random(3)
-    level, end, area, value, since = PeriodGauge(0.7), 0.7 * PERIODS, 0.0, 0.0, 0.0
+    level, end, area, value, since = TimeWeightedGauge(0.7), 0.7 * PERIODS, 0.0, 0.0, 0.0
     for now in sorted(chance.uniform(0, end) for _ in range(500)):
         area, since = area + value * (now - since), now
         value = float(chance.randrange(9))

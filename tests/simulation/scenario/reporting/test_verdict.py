@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.simulation.scenario.expectations import check_expectations, overall_outcome
-from kube.simulation.scenario.inputs.definition import ScenarioResultLimits
+from kube.simulation.scenario.inputs.definition import ScenarioExpectation
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.reporting.summary import (
@@ -97,7 +97,7 @@ def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
 
 
 def test_an_interrupted_run_proves_nothing(lost_zone: Result) -> None:
-    expectations = [ScenarioResultLimits(min_ready=ReadyThreshold("50%"))] * 2
+    expectations = [ScenarioExpectation(min_ready=ReadyThreshold("50%"))] * 2
     found = check_expectations(expectations, ("deployment/pair", ""), replace(lost_zone, duration=3600))
     assert [each.outcome for each in found] == ["unchecked", "fails"]
 
