@@ -1,7 +1,6 @@
 """Lazy activation of controllers, which are not imported or started until a relevant object exists.
 
-Lazy activation saves a tenth of the CPU time of cluster startup (``kube bench cluster/startup``). A
-controller that is not listed in this module starts with the cluster.
+This shortens cluster startup. A controller that is not listed in this module starts with the cluster.
 """
 
 from collections.abc import Callable, Mapping

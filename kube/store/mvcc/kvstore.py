@@ -120,8 +120,7 @@ class KVStore:
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
         """The current KeyValue objects of another replica in this process, usually the leader. This replica
-        shares them instead of creating copies, which saves 88 bytes per key (two thirds of its memory in
-        ``kube bench store/memory``).
+        shares them instead of creating copies, which saves memory.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)

@@ -54,7 +54,7 @@ class Setting(IntEnum):
     MAX_HEADER_LIST_SIZE = 6
 
 
-class ConnectionFault(Exception):  # internal to this package
+class ConnectionFault(Exception):  # noqa: N818  # ConnectionError is a builtin
     """A protocol violation that closes the connection (the RFC's "connection error")."""
 
     def __init__(self, code: ErrorCode, why: str) -> None:
