@@ -41,7 +41,7 @@ _SCALARS: Final[Mapping[str, SchemaNode]] = {
     "Raw": UNTYPED,
 }
 _FREE_FORM_JSON_TYPES: Final = ("FieldsV1", "JSON")
-"""The raw JSON types whose objects are merged key by key."""
+"""The Go types that hold arbitrary JSON which server-side apply merges key by key."""
 
 _UNION_TYPE_PREFIX: Final = "JSONSchemaPropsOr"
 """The name prefix of union types such as JSONSchemaPropsOrBool. Their OpenAPI definitions allow any value."""
@@ -103,7 +103,9 @@ def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) ->
 
 
 def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
-    """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero value."""
+    """Returns (name, default) for each key field of a list. Without a declared default, a scalar that Go
+    always encodes defaults to its zero value.
+    """
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _list_map_key_default(declared[name])) for name in field.list_keys)
 

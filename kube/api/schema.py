@@ -66,7 +66,7 @@ SPECIAL = {
     "runtime.RawExtension": "Raw",
     "apiextensions/v1.JSON": "Raw",
 }
-"""Maps each Go type that has a custom JSON encoding to its name in this module."""
+"""Maps each Go type that has a custom JSON encoding to the short name used in ``GoType.name``."""
 
 ALIASES = {
     "authentication/v1.ExtraValue": "[]string",
@@ -75,7 +75,7 @@ ALIASES = {
     "certificates/v1.ExtraValue": "[]string",
     "core/v1.ClaimResourceStatus": "string",
 }
-"""Named Go types that ``fields.tsv`` refers to without declaring them."""
+"""The underlying types of the named Go types that ``fields.tsv`` uses but does not define."""
 
 _PREFIX = re.compile(r"(\*|\[\]|map\[[^\]]*\])")
 _QUALIFIER = {
@@ -93,7 +93,9 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""Maps a Go package to the package that it means by ``v1.`` in a type name. The default is core/v1."""
+"""Maps a Go package to the package that it imports under the alias ``v1``. In all other packages, ``v1``
+means core/v1.
+"""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",

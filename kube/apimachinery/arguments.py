@@ -51,15 +51,15 @@ def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> Typ
 
 
 def identity_converter(value: Any) -> Any:
-    """A no-op converter, for arguments that accept more than their annotation or are checked elsewhere."""
+    """Returns the value unchanged. Use it as an argument's converter to turn off the type check for that argument."""
     return value
 
 
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
-    """Return the value to use for an argument, or raise TypeError.
+    """Returns the value to use for an argument, or raises TypeError.
 
-    None, 0 or "" of the wrong type means "not given", and is replaced by the parameter's default if that is
-    also falsy.
+    If None, 0 or "" does not match the annotation and the parameter has a falsy default, that default is
+    returned.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
@@ -99,7 +99,7 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
-    """For each argument, the types that are accepted immediately, without the full type check."""
+    """Maps each argument name to the types that are known to be valid, so that the slower full check can be skipped."""
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
@@ -162,7 +162,9 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    if kind in _LIST_LIKE_TYPES:  # A string is not a list, unless it has at most one character, like "*".
+    # Reject a string where a list is expected. "" and "*" are harmless, because iterating over them does not
+    # split them.
+    if kind in _LIST_LIKE_TYPES:
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 
@@ -173,7 +175,7 @@ def _is_isinstance_checkable(form: Any) -> bool:
 
 
 def _union_members(form: Any) -> list[Any]:
-    """Returns the member types of a union. For a Literal, only the type is checked, not the value."""
+    """Returns the member types of a union. A Literal is replaced by the type of its values, such as ``str``."""
     if get_origin(form) is Literal:
         return [type(get_args(form)[0])]
     if get_origin(form) in (Union, UnionType):

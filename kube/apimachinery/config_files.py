@@ -186,8 +186,10 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
 
 
 def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
-    """Converts a file's bytes to a string, or raises ConfigFileError. For a CSV file, pass a ``warnings``
-    list: Windows-1252 is then accepted too, with a warning.
+    """Decodes a file's bytes to a string, or raises ConfigFileError.
+
+    Pass a ``warnings`` list for a CSV file. The file may then be in Windows-1252 instead of UTF-8, which adds
+    a warning to the list.
     """
     try:
         if warnings is None:

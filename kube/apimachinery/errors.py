@@ -65,7 +65,7 @@ _KNOWN_REASONS: Final = frozenset(
     (*_HTTP_CODE_BY_REASON, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR)
 )
 _COST_PER_ERROR: Final = 50
-"""The cost of formatting one field error, in `kube.base.cost` units."""
+"""The estimated CPU time to format one field error, in the units of `kube.base.cost`."""
 
 OBJECT_MODIFIED: Final = (
     "the object has been modified; please apply your changes to the latest version and try again"
@@ -384,7 +384,9 @@ def _default_reason_and_message(code: int, verb: str, server_message: str) -> tu
 
 
 def _has_reason(error: BaseException | None, reason: str) -> bool:
-    """Compares the reason, or the HTTP status if the reason is unknown."""
+    """Returns whether the error has the given reason. An error with an unrecognized reason is matched by its
+    HTTP status instead.
+    """
     if not isinstance(error, ApiError):
         return False
     return error.reason == reason or (

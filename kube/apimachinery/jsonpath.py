@@ -178,8 +178,8 @@ def _build_constant_evaluator(value: JsonTree) -> Step:
 
 
 def _make_error_raising_step(what: str) -> Step:
-    """Returns a path step that raises an error when it is evaluated. As upstream, such a path is accepted by
-    the parser, and its printer column is left empty.
+    """Returns a JSONPath step that raises an error when it is evaluated. As in Kubernetes, an unknown
+    identifier or operator is not a parse error, and only leaves the printer column empty.
     """
 
     def raise_unrecognized(_: list[JsonTree]) -> list[JsonTree]:

@@ -1,5 +1,5 @@
-"""Determines the extra RBAC rules that a request needs, besides the rule for its own verb and resource. They
-complete the role that is generated from the recorded requests.
+"""Finds the extra RBAC rules that a request needs, such as `bind` for creating a RoleBinding. The request log
+uses them to generate a minimal role for a client.
 """
 
 from collections.abc import Iterator
@@ -32,8 +32,8 @@ def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRul
         case "ClusterRole", _ if obj.aggregation_rule is not None:
             yield build_policy_rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
-            # To write a role, a user must hold all the permissions that it grants. Request those rather than
-            # the much broader `escalate` verb.
+            # To write a role, a user needs either the `escalate` verb or every permission that the role
+            # grants. Use the role's permissions, because `escalate` allows far more.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _build_rule_for_resource_name(

@@ -524,8 +524,8 @@ class ApiServerInstance:
         context = tls.create_server_context(
             pair, self._client_authorities + (proxies.client_ca if proxies else b"")
         )
-        # User-supplied CAs may use intermediate certificates, whose expiry only the TLS handshake checks. So
-        # turn off that check only if there are no such CAs.
+        # Leave expiry checks to the authenticator, unless the user supplied client CAs. Those may use
+        # intermediate certificates, whose expiry only the TLS handshake checks.
         if not options.authentication.client_ca and not proxies:
             tls.skip_client_cert_date_check(context)
         if given is None:

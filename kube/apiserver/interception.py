@@ -147,8 +147,8 @@ class ApiRequestInterceptor:
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        """An HTTP filter that closes the connection if an injected fault demands it. It also adds requests to
-        the log that ended before they reached the backend.
+        """An HTTP filter that drops the connection when a test injects that fault. It also logs the requests
+        that never reach the backend.
         """
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
@@ -193,8 +193,8 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """Wraps a Backend to log requests and inject faults. If ``is_outside`` is true, in-process requests are
-    attributed to the user's ``Cluster.client``, not to a built-in component.
+    """Wraps a Backend to log requests and inject faults. ``is_outside`` says who sends the in-process
+    requests: the user's ``Cluster.client`` (true) or a built-in component (false).
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:

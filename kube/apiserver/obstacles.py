@@ -63,8 +63,8 @@ class FailureTrackingBackend:
         return result
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Returns {description: reason} for the requests that have failed or are stuck on a webhook. Only
-        requests for which `concerns` returns true are included.
+        """Maps the description of each failed or webhook-blocked request to the reason. `concerns` selects
+        the requests to include. Failures caused by a store outage are included only if `outages` is true.
         """
         found = {}
         if webhooks := self._unanswered():

@@ -57,8 +57,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """Returns the images of a pod that nothing would run. If set, the server uses it to warn about
-    meaningless Helm tests.
+    """Returns a pod's images that have neither a simulated behavior nor a local program. If set, the server
+    warns about Helm test pods with such images, which would pass on a simulated node without running.
     """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""

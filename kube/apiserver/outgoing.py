@@ -46,7 +46,7 @@ class OutboundClients:
         metrics: Metrics,
     ) -> None:
         self.entrance: NetworkListener | None = None
-        """The listener through which the pod network is reached, if that network is separate from this process's."""
+        """Provides connections into the nodes' network. It is None unless the nodes run in a separate network."""
         self._stores = stores
         self._ca = ca
         self._find_kubelet = find_kubelet

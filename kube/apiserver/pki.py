@@ -61,8 +61,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _CSR_BACKDATE: Final = timedelta(minutes=5)
 _SHORT_LIFETIME_THRESHOLD: Final = timedelta(hours=8)
-"""A certificate for a CSR is short-lived if its lifetime is below this. As in upstream, backdating does not
-move the expiry of such a certificate.
+"""Certificates issued for a CSR are backdated, which normally moves their expiry earlier too. As in upstream,
+a certificate with a lifetime below this threshold keeps its full lifetime.
 """
 
 _KEY_USAGE_FLAGS: Final = (
@@ -130,7 +130,7 @@ class AutoRenewingKeyPair:
 
 
 class CertificateAuthority:
-    """Signs the cluster's certificates. ``now`` is a Unix timestamp, and ``chance`` is the random source for
+    """Signs the cluster's certificates. ``now`` is a Unix timestamp, and ``rng`` is the random source for
     keys and serial numbers.
     """
 
@@ -284,9 +284,8 @@ def _sign_certificate(
 ) -> x509.Certificate:
     """Sets the certificate's validity period and signs it.
 
-    `cryptography` remembers the first ``datetime`` class that it sees, and rejects any other. If a test had
-    frozen the time at that moment, the remembered class is a subclass, so this function tries each subclass
-    too.
+    `cryptography` accepts only the first ``datetime`` class that it saw. That may be a subclass from a test
+    that froze the time, so this function tries ``datetime`` and each of its subclasses.
     """
     deterministic = True if HAS_DETERMINISTIC_ECDSA and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())

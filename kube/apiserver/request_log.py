@@ -72,8 +72,8 @@ class RequestLog:
         was needed cluster-wide or in several namespaces.
         """
         self._rules: dict[tuple[str, str, str, PolicyRule], None] = {}
-        """An ordered set of (user, agent, namespace, rule) for permissions that cannot be derived from a verb
-        and resource.
+        """The extra RBAC rules that requests needed, such as `bind` for creating a RoleBinding. This is an
+        ordered set of (user, agent, namespace, rule).
         """
 
     def __iter__(self) -> Iterator[LoggedRequest]:
@@ -101,7 +101,8 @@ class RequestLog:
         self._record_required_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
             self._record_required_permission(request, "create")
-        # Clients list before they watch if a server lacks streaming lists, so grant `list` too.
+        # A client that watches also needs `list` permission, because it must list first on servers without
+        # streaming lists.
         elif request.verb == "watch":
             self._record_required_permission(request, "list")
         elif request.resource in _STREAMING_SUBRESOURCES:

@@ -35,7 +35,9 @@ if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 CPU_WINDOW_SECONDS: Final = 10.0
-"""The CPU measurement window to report, in seconds. Kubelets don't report the window that they use."""
+"""The `window` reported in metrics objects, in seconds. It is fixed, because kubelets do not say over which
+period they measured CPU usage.
+"""
 KUBELET_TIMEOUT_SECONDS: Final = 5.0
 """The timeout for a request to a kubelet in another process."""
 _MAX_REMOTE_REQUESTS: Final = 100

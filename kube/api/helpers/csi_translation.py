@@ -63,8 +63,8 @@ def _translate_cinder(disk: Any, _: v1.PersistentVolume) -> _Fields:
 
 
 def _translate_gce_pd(disk: Any, volume: v1.PersistentVolume) -> _Fields:
-    """Translates a GCE disk. A disk in several zones is identified by its region, which is the zone name
-    without the last segment.
+    """Translates a GCE disk. A multi-zone disk is identified by its region, such as ``us-east1`` for the zone
+    ``us-east1-b``.
     """
     labels = volume.metadata.labels
     zones = (labels.get(_OLD_ZONE_LABEL) or labels.get(ZONE_LABEL) or _UNSPECIFIED).split("__")

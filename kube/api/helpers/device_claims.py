@@ -28,8 +28,8 @@ class ResourceClaimUnavailableError(Exception):
 def resolve_resource_claim_name(
     user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceClaim
 ) -> str | None:
-    """Returns the ResourceClaim's name, or None if no claim is needed. Raises ResourceClaimUnavailableError if it has not been
-    created yet.
+    """Returns the name of the ResourceClaim that ``claim`` refers to, or None if no ResourceClaim is needed.
+    Raises ResourceClaimUnavailableError if the ResourceClaim has not been created yet.
     """
     if claim.resource_claim_name is not None:
         return claim.resource_claim_name

@@ -19,7 +19,7 @@ BURSTABLE: Final = "Burstable"
 BEST_EFFORT: Final = "BestEffort"
 
 _COST_PER_CONTAINER: Final = 20
-"""The cost of processing one container, in `kube.base.cost` units."""
+"""The estimated CPU time to process one container, in the units of `kube.base.cost`."""
 
 
 def get_pod_qos_class(pod: Pod) -> str:

@@ -96,10 +96,10 @@ API_CONVENTIONS_URL: Final = (
 
 
 class SchemaBuilder:
-    """Builds OpenAPI definitions, collecting every definition that they reference.
+    """Builds OpenAPI definitions, including every definition that they reference.
 
-    ``group_versions`` are the served group versions. Some meta/v1 types are registered as a kind in each of
-    them (``x-kubernetes-group-version-kind``).
+    ``group_versions`` are the served group versions. The definitions of some meta/v1 types list all of them
+    in ``x-kubernetes-group-version-kind``.
     """
 
     def __init__(
@@ -299,8 +299,8 @@ def _build_x_kubernetes_extensions(field: Field) -> Schema:
 
 
 def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
-    """Returns the schema's ``default`` keyword with the type's zero value. Enums, and structs with required
-    fields, get no default.
+    """Returns ``{"default": <the Go zero value>}`` for a type. Returns an empty dict for enums and for
+    structs with required fields.
     """
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
@@ -311,8 +311,8 @@ def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
 
 
 def _field_default(field: Field, body: Schema) -> Schema:
-    """Returns the ``default`` keyword for a field's schema. A field without a declared default gets its zero
-    value if Go writes the field even when it is zero.
+    """Returns the ``default`` keyword for a field's schema. If no default is declared, a field that Go always
+    encodes defaults to its zero value.
     """
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}

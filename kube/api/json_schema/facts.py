@@ -1,8 +1,8 @@
-"""Hand-maintained additions to the Go field table ``fields.tsv``: which fields are required, and which types
-are atomic or unions.
+"""Hand-maintained schema information that the Go field table ``fields.tsv`` lacks: required fields, atomic
+types and unions.
 
-A field is normally required if Go encodes it even when it is zero, unless it is a non-pointer struct. This
-module lists the exceptions.
+By default, a field is required if Go always encodes it, but non-pointer structs are optional. This module
+lists the exceptions to that rule.
 """
 
 from typing import Final
@@ -104,8 +104,8 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""The required fields that the default rule would treat as optional: ``omitempty`` fields and non-pointer
-structs.
+"""Fields that are required although they are ``omitempty`` or non-pointer structs, which normally makes a
+field optional.
 """
 
 NOT_REQUIRED: Final = {

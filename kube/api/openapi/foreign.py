@@ -59,7 +59,7 @@ def split_openapi_by_group_version(
             enforce_body_limits(document.body)
             whole = msgspec.json.decode(document.body, type=ensure_decoder(_OpenAPIV2Document))
             part = _extract_paths_and_definitions(whole, f"/apis/{document.group}/{document.version}/")
-            gnostic.encode(part)  # check that it can be encoded for older clients
+            gnostic.encode(part)  # raises if the document can't be served as protobuf
         except (
             ApiError,
             ArithmeticError,

@@ -34,7 +34,7 @@ no patch strategies.
 ANY_TYPES: Final = ("*/*",)
 LOG_TYPES: Final = ("text/plain", *JSON_TYPES)
 PLAIN_TEXT_SCHEMA_KEY: Final = "string"
-"""Marks a response as plain text, where other responses name a schema."""
+"""Used in place of a schema name for a response that is plain text."""
 
 _STATUS: Final = ("meta/v1", "Status")
 _DELETE_OPTIONS: Final = ("meta/v1", "DeleteOptions")
@@ -57,8 +57,8 @@ class Operation(Struct, frozen=True, kw_only=True):
     action: str = ""
     """``x-kubernetes-action``: get, list, post, put, patch, delete, deletecollection, connect."""
     kind: tuple[str, str, str] | None = None
-    """The group, version and kind of the operation's object. For a connection such as exec, this is the
-    options kind.
+    """The group, version and kind of the operation's object. For exec and similar operations, this is an
+    options type such as PodExecOptions.
     """
     parameters: tuple[Parameter, ...] = ()
     body: SchemaKey | None = None

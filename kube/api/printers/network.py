@@ -66,8 +66,8 @@ def _format_endpoint_port(port: EndpointPort) -> str:
 
 
 def _format_hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
-    """Formats the hosts of an Ingress. As upstream, the N in "+ N more..." also counts rules without a
-    host.
+    """Formats the first ``limit`` hosts of an Ingress, followed by "+ N more...". As in Kubernetes, N
+    includes rules that have no host.
     """
     rules = obj.spec.rules
     hosts: list[str] = []

@@ -115,9 +115,7 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""Maps each HPA metric type to its attribute name and two flags: whether it is a resource metric, and whether
-its target may have the type Value.
-"""
+"""Maps each HPA metric type to (attribute name, is a resource metric, allows a target of type Value)."""
 
 
 def _format_quantity(value: Quantity | None) -> str:

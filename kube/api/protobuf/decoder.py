@@ -20,13 +20,15 @@ from kube.base.wire.protowire import Value, WireError, decode_varint, iter_field
 
 _MAX_DEPTH: Final = 100
 _MAX_BYTES_IN_MEMORY: Final = 32 << 20
-"""The memory limit for decoding one object, in bytes. It is needed because a nested message is copied once
-per nesting level.
+"""The maximum number of bytes to hold in memory while decoding one object. Each nesting level copies its part
+of the input, so memory use can far exceed the input size.
 """
 
 
 class _DecodeState:
-    """The limits tracked while decoding one object: nesting depth, bytes held, and remaining number of fields."""
+    """Tracks the nesting depth, the memory in use and the number of fields still allowed while one object is
+    decoded.
+    """
 
     __slots__ = ("depth", "held", "room")
 

@@ -33,12 +33,12 @@ class ExtendedResourceInfo(Struct, frozen=True):
     resources: Mapping[str, str] = {}
     """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """If the ResourceClaim was created for a pod's extended resources, the quota usage that is already
-    counted for that pod.
+    """The quota usage already charged to the ResourceClaim's pod, so that it is not counted twice. Only
+    applies to a claim created for a pod's extended resources.
     """
 
     def quota_names(self) -> set[str]:
-        """Returns the quota resource names (``requests.*``) under which devices count as extended resources."""
+        """Returns the ``requests.*`` quota names for the extended resources of all DeviceClasses."""
         return {name for pair in self.resources.items() for name in _device_quota_resource_names(*pair)}
 
 
@@ -89,8 +89,8 @@ def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
 def is_pod_extended_resource_claim(
     claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]
 ) -> bool:
-    """Returns whether the ResourceClaim was created for the pod's extended resources. Until the pod's status
-    names that claim, the pod's oldest such claim is assumed to be the right one.
+    """Returns whether ``claim`` is the ResourceClaim for the pod's extended resources. If the pod's status
+    names no claim yet, only the oldest candidate counts.
     """
     if not is_controlled_by(claim, pod):
         return False

@@ -124,7 +124,8 @@ def resolve_features(
             raise ValueError(
                 f"PodGroups ({POD_GROUP_API_VERSION}, {GANG_SCHEDULING_GATES[0]}) need Kubernetes {LATEST.version} here"
             )
-        # The runtime config alone enables all beta features of PodGroups.
+        # If PodGroups were enabled through --runtime-config rather than feature gates, also enable their
+        # ResourceClaims by default.
         if chosen.keys().isdisjoint(GANG_SCHEDULING_GATES):
             chosen.setdefault("DRAWorkloadResourceClaims", True)
         chosen |= dict.fromkeys(GANG_SCHEDULING_GATES, True)
@@ -184,7 +185,7 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""The CEL functions that become available to new expressions with each gate or release. Upstream enables a
+"""Maps a feature gate or release to the CEL functions that it allows in new expressions. Kubernetes allows a
 function one release after adding it.
 """
 

@@ -19,13 +19,11 @@ _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _POD_GROUP_CLAIMS_FIELD: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
 _SKIPPED_RECURSIVE_TYPE: Final = "JSONSchemaProps"
 _MAX_NESTING: Final = 2
-"""The depth to which types that contain themselves are searched. Validation rejects CompositePodGroup
-templates that are nested more deeply.
+"""How many levels of a recursive type are searched for feature-gated fields. This is enough for
+CompositePodGroup templates, because validation rejects deeper nesting.
 """
 _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
-"""Maps a gated field to a value that is allowed even if its gate is off. Upstream resets the field to this
-value instead of clearing it.
-"""
+"""Maps a feature-gated field to the value that it is reset to, instead of being cleared, when its gate is off."""
 
 
 class _FieldNode(Struct, frozen=True):
@@ -48,8 +46,8 @@ def _build_field_tree(
     known: dict[tuple[str, int], tuple[_FieldNode, ...]],
     depth: int = 0,
 ) -> tuple[_FieldNode, ...]:
-    """Returns the tree of paths from a Go type to the fields in ``wanted``. ``depth`` counts how often the
-    type is already nested inside itself.
+    """Returns the tree of paths from a Go type to the fields in ``wanted``. For a recursive type, ``depth``
+    is the current recursion depth.
     """
     key = f"{package}.{name}", depth
     if key not in known:
@@ -187,7 +185,7 @@ class FieldMatcher:
         kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
         if (
             _POD_GROUP_CLAIMS_FIELD in kept
-        ):  # keep the status field too, or the controller could not record its claims
+        ):  # the controller needs the status field to record the PodGroup's ResourceClaims
             kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)
@@ -197,8 +195,8 @@ class FieldMatcher:
 @memoize(512)
 def disabled_field_matcher(kind: type, features: EnabledFeatureGates) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
-    # With the gate off, Kubernetes 1.34 and later drop a container's restartPolicy, whereas 1.33 rejects it
-    # in validation.
+    # If ContainerRestartRules is off, Kubernetes 1.34 and later drop a container's restartPolicy. Kubernetes
+    # 1.33 reports a validation error instead.
     if "1.34" in features and "ContainerRestartRules" not in features:
         names.add(_RESTART_POLICY)
     return FieldMatcher(kind, names)

@@ -130,15 +130,15 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
             shown = _format_go_value(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
-        except (ValueError, RecursionError):  # the value is a struct or was truncated, so keep the message
+        except (ValueError, RecursionError):  # a struct or a truncated value can't be reformatted
             return cause
         return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
     return cause
 
 
 def _format_go_value(value: Any, *, is_untyped: bool) -> str:
-    """Formats a value with Go's ``%#v`` syntax, as releases before 1.34 did. Raises ValueError for structs,
-    whose output would contain pointers.
+    """Formats a value like Go's ``%#v``, which error messages used before Kubernetes 1.34. Raises ValueError
+    for a struct, because Go would print pointer addresses.
     """
     if value is None:
         return '"null"'

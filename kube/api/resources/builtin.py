@@ -23,11 +23,11 @@ EVENT_TTL: Final = 3600
 
 
 class BuiltinApiGroup(Struct, frozen=True):
-    """An API group. ``folder`` is the name prefix of its type modules, and ``priority`` orders groups,
-    highest first.
+    """A built-in API group.
 
-    ``versions`` maps each version to its priority within the group. Versions in ``off_by_default`` must be
-    enabled with ``--runtime-config``.
+    ``folder`` is the prefix of its modules in ``kube.api.types``, such as ``core`` for ``core_v1``. Groups
+    with a higher ``priority`` are listed first. ``versions`` maps each version to its priority within the
+    group. Versions in ``off_by_default`` must be enabled with ``--runtime-config``.
     """
 
     name: str
@@ -78,7 +78,7 @@ POD_GROUPS: Final = ("scheduling.k8s.io", "v1beta1", "podgroups")
 """The PodGroup resource. Gang scheduling is enabled if the cluster serves it."""
 
 FOLDERS: Final = {group.name: group.folder for group in GROUPS}
-"""Maps each API group to the name prefix of its type modules."""
+"""Maps each API group to the prefix of its modules in ``kube.api.types``, such as ``core`` for ``core_v1``."""
 
 
 def _types_module_name(group: str, version: str) -> str:

@@ -72,8 +72,8 @@ RESOURCE_METRICS: Final = (
 
 
 class MetricValues(Resource, frozen=True, kw_only=True):
-    """A pseudo-resource for fetching the values of one metric. ``place`` is the end of the metric's URL, such
-    as ``pods/*/requests``, or ``queue_length`` for an external metric.
+    """A pseudo-resource for fetching the values of one metric. ``place`` is the URL path after the namespace,
+    such as ``pods/*/requests`` or ``queue_length``.
     """
 
     place: str = ""
@@ -107,7 +107,9 @@ CUSTOM_METRICS: Final = tuple(
     )
     for version in ("v1beta2", "v1beta1")
 )
-"""The versions of the custom metrics API, newest first. They differ only in fields that no component reads."""
+"""The versions of the custom metrics API, newest first. One Python type serves both, because the fields in
+which they differ are never read.
+"""
 EXTERNAL_METRICS: Final = _make_metrics_resource(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"
 )

@@ -26,7 +26,7 @@ from kube.base.on_demand import cached_property
 StructType = type[Struct]
 
 _LARGE_BODY_BYTES: Final = 64 * 1024
-"""Request bodies longer than this many bytes are checked for large maps."""
+"""After decoding a body of more than this many bytes, its large maps are sorted, which speeds up later encoding."""
 _LARGE_MAP_KEYS: Final = 5_000
 """A map with more than this many keys counts as large."""
 
@@ -98,8 +98,8 @@ class ObjectHandler:
         """Decodes an object from JSON, and reports unknown and duplicate fields unless ``mode`` is Ignore.
         Raises DecodeError.
 
-        ``encoded`` skips the check for duplicates, for data that this process encoded. ``converts`` accepts
-        floats such as 1.0 in integer fields.
+        Set ``encoded`` if this process encoded the data, to skip the check for duplicate fields. Set
+        ``converts`` to accept floats such as 1.0 in integer fields.
         """
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)
@@ -120,8 +120,8 @@ class ObjectHandler:
         return apply_defaults(obj)
 
     def apply_defaults_after_merge(self, obj: Any) -> Any:
-        """Applies defaults to the result of server-side apply or mutating admission. Unlike ``default``, it
-        keeps invalid nulls.
+        """Applies defaults after server-side apply or mutating admission. The override for custom resources
+        keeps invalid null values, which ``default`` would remove.
         """
         return self.default(obj)
 
@@ -154,7 +154,9 @@ class ObjectHandler:
 
     @cached_property
     def replaced_fields_finder(self) -> Callable[[Any, Any], FieldSet | None]:
-        """A function that returns the fields changed between two objects, or None if any field was added or removed."""
+        """A function that compares two objects and returns the fields whose values changed. It returns None
+        if a field was added or removed.
+        """
         return partial(find_changed_value_paths, self.merge_schema)
 
     def encode_changes(self, old: Any, new: Any) -> bytes:

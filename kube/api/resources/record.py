@@ -26,8 +26,8 @@ class Subresource(Struct, frozen=True, kw_only=True):
     """A subresource, such as ``pods/exec``.
 
     ``group``, ``version`` and ``kind`` identify the type of the request and response bodies. For exec,
-    attach, portforward and proxy, they identify the options type, such as PodExecOptions. For logs, the
-    options type is in ``options``.
+    attach, portforward and proxy, they identify the type of the query parameters instead, such as
+    PodExecOptions.
     """
 
     name: str
@@ -40,7 +40,7 @@ class Subresource(Struct, frozen=True, kw_only=True):
     takes_path: bool = False
     """Whether the rest of the URL path is passed on to the backend, as for proxy."""
     options: str = ""
-    """The kind of the query parameters, if it differs from the verb's standard options."""
+    """The kind that describes the query parameters, such as PodLogOptions. Empty if the standard options apply."""
     also_accepts: tuple[tuple[str, str], ...] = ()
     """Additional (group, version) pairs in which ``kind`` is accepted in a request body."""
     module: str = ""

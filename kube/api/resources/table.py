@@ -148,7 +148,9 @@ class ResourceTable:
         return self._kinds.get(resource.storage_gvk, resource)
 
     def list_storage_version_resources(self) -> tuple[Resource, ...]:
-        """Returns the storage version of every stored resource. Each has its own watch cache."""
+        """Returns one ``Resource`` per stored resource, in its storage version. Each of them gets its own
+        watch cache.
+        """
         found: dict[str, Resource] = {}
         for resource in self._resources.values():
             if (home := self.storage_resource_for(resource)) is not None:
@@ -252,7 +254,9 @@ def stored_resources_table(features: EnabledFeatureGates) -> ResourceTable:
 def make_served_resource_predicate(
     features: EnabledFeatureGates, runtime_config: Mapping[str, bool]
 ) -> Callable[[str], bool]:
-    """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config`` wins."""
+    """Returns a function that says whether a path such as ``apps/v1/deployments`` is served. If several
+    ``runtime_config`` entries match the path, the most specific one applies.
+    """
     absent = {name for change in features.disabled_features() for name in change.resources}
 
     def is_served(path: str) -> bool:

@@ -170,7 +170,7 @@ def _validate_url(text: str, field: Field) -> None:
 def _validate_service(
     service: admissionregistration_v1.ServiceReference | apiextensions_v1.ServiceReference, field: Field
 ) -> None:
-    if not service.namespace:  # upstream really reports a missing namespace as "name"
+    if not service.namespace:  # Kubernetes swaps "name" and "namespace" in these two errors
         field.child("name").required()
     if not service.name:
         field.child("namespace").required()

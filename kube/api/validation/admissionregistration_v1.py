@@ -12,7 +12,9 @@ from kube.api.validation_base.field import Field
 
 
 def _with_reserved_name_check(validate: Create) -> Create:
-    """Extends the validator of new objects. Objects that already have such a name can still be updated."""
+    """Wraps a create validator so that it also rejects the reserved name suffix ``.static.k8s.io``. Existing
+    objects with that suffix can still be updated.
+    """
 
     def validate_with_name(obj: Any, field: Field) -> None:
         validate(obj, field)

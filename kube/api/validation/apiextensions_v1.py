@@ -141,7 +141,8 @@ def _validate_spec(
         at.report_invalid(spec.group, "should be a domain with at least one dot")
     field.child("scope").require_one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
-    if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
+    # Kubernetes also validates the first version's name as the legacy field spec.version.
+    if spec.versions and spec.versions[0].name:
         field.child("version").check_with_single_joined_error(
             spec.versions[0].name, names.check_dns1035_label
         )

@@ -88,8 +88,8 @@ def _validate_csr(
 
 
 def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Field) -> None:
-    """Validates a CSR's key usages. Unknown or duplicate usages are allowed on update if the ``stored``
-    usages already have that problem.
+    """Rejects unknown and duplicate key usages in a CSR. On an update, each check is skipped if the
+    ``stored`` usages already fail it.
     """
     if not usages:
         field.required()

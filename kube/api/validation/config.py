@@ -19,7 +19,7 @@ from kube.base.cost import charge_loop_work_budget
 MAX_SIZE: Final = 1024 * 1024
 """The maximum total size of all values, in bytes."""
 _COST_PER_KEY: Final = 20
-"""The cost of validating one key, in `kube.base.cost` units."""
+"""The estimated CPU time to validate one key, in the units of `kube.base.cost`."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
 _JSON_KEY_BY_SECRET_TYPE: Final = {

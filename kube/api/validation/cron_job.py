@@ -58,8 +58,8 @@ def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> 
 
 
 def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> None:
-    """Validates the cron schedule. A ``TZ`` or ``CRON_TZ`` prefix is only allowed if ``zone_allowed`` is
-    true, which means that the stored CronJob already has such a prefix.
+    """Validates the cron schedule. ``zone_allowed`` permits a ``TZ`` or ``CRON_TZ`` prefix, and is true if
+    the stored CronJob already has one.
     """
     try:
         cron.parse_cron_schedule(spec.schedule)

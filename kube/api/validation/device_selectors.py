@@ -27,9 +27,7 @@ _SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
 class _WildcardCelFieldMapping(dict[str, Member]):
-    """A mapping of CEL fields that returns the same type for any name, so that cost estimation can look up
-    any map key.
-    """
+    """Gives every key of a CEL map the same type, so that the cost estimator can look up any key."""
 
     def __init__(self, value: Type) -> None:
         super().__init__()

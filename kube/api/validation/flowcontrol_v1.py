@@ -111,7 +111,9 @@ def _validate_service_account(account: flowcontrol_v1.ServiceAccountSubject, fie
 
 
 def _validate_wildcard_list(values: Sequence[str], missing: str, others: str, field: Field) -> bool:
-    """Checks that the list is not empty and that ``*`` stands alone. Returns True if its items need validation."""
+    """Rejects an empty list, or a list that combines ``*`` with other values. Returns True if the caller
+    still has to validate the items.
+    """
     if not values:
         field.required(missing)
         return False
@@ -229,8 +231,8 @@ def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Fiel
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
-    """Validates a queuing configuration. ``queues`` and ``handSize`` must be small enough for shuffle
-    sharding to choose the queues from a 60-bit hash.
+    """Validates a queuing configuration. Shuffle sharding picks queues using a 60-bit hash, so ``handSize *
+    log2(queues)`` must not exceed 60.
     """
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:

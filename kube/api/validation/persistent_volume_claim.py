@@ -130,9 +130,8 @@ def _undo_allowed_storage_class_change(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Returns the PVC spec with a permitted storage class change undone, so that it passes the immutability
-    check. Two changes are permitted: setting the class for the first time, and moving it from the beta
-    annotation to the field.
+    """Reverts an allowed change of storageClassName, so that the returned spec passes the immutability check.
+    The class may be set for the first time, or moved from the beta annotation to the field.
     """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),

@@ -176,7 +176,7 @@ def _mask_pod_level_resources(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
     """Validates a resize of pod-level resources, and returns them with CPU and memory reset to the old
-    values. Returns None if that leaves nothing and the old pod had no pod-level resources.
+    values. If ``old`` is None, an empty result is returned as None too.
     """
     at = field.child("resources")
     if new is None:

@@ -37,7 +37,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
             at.forbidden("may not be set on pods that are already bound to a node")
     if status.observed_generation < 0:
         field.child("status", "observedGeneration").report_invalid(status.observed_generation, _NEGATIVE)
-    if before.qos_class:  # A pod restored from a dump may lack qosClass, so allow setting it.
+    if before.qos_class:  # qosClass may be set if it is missing, as in a pod restored from a cluster dump.
         field.child("status", "qosClass").check_immutable(status.qos_class, before.qos_class)
     _validate_container_transitions(new, old, field.child("status"))
     if status.resource_claim_statuses:
@@ -110,8 +110,8 @@ def _is_transition_allowed(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Returns whether a terminated container may change to the state that it has in the new statuses ``now``.
-    For an ephemeral container, which never restarts, ``containers`` is empty.
+    """Returns whether a terminated container may change to its new state, which is listed in ``now``. Pass
+    empty ``containers`` for an ephemeral container, which must never restart.
     """
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:

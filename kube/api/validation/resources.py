@@ -215,8 +215,8 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
 def _validate_pod_covers_container_sum(
     spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field
 ) -> None:
-    """Checks that the pod-level values cover ``amounts``, the totals of the containers. ``what`` is
-    "requests" or "limits".
+    """Checks that the pod-level requests or limits are at least ``amounts``, the totals of the containers.
+    ``what`` is "requests" or "limits".
     """
     stated: Mapping[str, Quantity] = getattr(spec.resources, what)
     if what == "requests" and "1.34" not in field.features:  # 1.33 treats a missing request as zero

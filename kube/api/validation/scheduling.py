@@ -73,8 +73,8 @@ def _validate_label_keys(
 ) -> None:
     """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    Before a new pod is validated, each of its ``matchLabelKeys`` is added to the selector. A key therefore
-    only conflicts with the selector if it appears there twice.
+    The server adds a new pod's ``matchLabelKeys`` to the selector before validation. So one occurrence of a
+    key in the selector is expected, and only a second one is an error.
     """
     if not match and not mismatch:
         return

@@ -26,8 +26,8 @@ _IMMUTABLE_FIELDS: Final = (
     *("parent_composite_pod_group_name", "scheduling_constraints", "resource_claims", "disruption_mode"),
     *("priority_class_name", "priority", "preemption_policy"),
 )
-"""The fields that are immutable in PodGroups, PodGroup templates and a Job's ``spec.scheduling``. Not every
-type has all of these fields.
+"""The immutable fields of PodGroups, PodGroup templates and a Job's ``spec.scheduling``. Each of these types
+may have only some of the fields.
 """
 _CANNOT_SET_MESSAGE: Final = "field cannot be set once created"
 _CANNOT_CLEAR_MESSAGE: Final = "field cannot be cleared once set"
@@ -77,7 +77,7 @@ def _validate_claims(claims: Sequence[Any], field: Field) -> None:
 
 
 def _validate_scheduling(group: Any, field: Field) -> None:
-    """Validates the fields that PodGroups, templates and Jobs have in common."""
+    """Validates the scheduling settings of a PodGroup, a PodGroup template or a Job."""
     if group.scheduling_policy is not None:
         _validate_policy(group.scheduling_policy, field.child("schedulingPolicy"))
     if group.scheduling_constraints is not None:

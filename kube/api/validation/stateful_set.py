@@ -114,7 +114,7 @@ def template_with_pvc_volumes(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
 
 def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, may_recreate: bool, field: Field) -> None:
     rolling, at = strategy.rolling_update, field.child("rollingUpdate")
-    # Upstream's internal type stores an unset partition as 0.
+    # Treat an unset partition as 0, as Kubernetes does.
     if rolling is not None and rolling.partition is None:
         rolling = replace(rolling, partition=0)
         strategy = replace(strategy, rolling_update=rolling)

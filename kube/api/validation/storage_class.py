@@ -59,7 +59,7 @@ def _validate_parameters(parameters: Mapping[str, str], may_be_empty: bool, fiel
 
 
 def _validate_topologies(terms: Sequence[TopologySelectorTerm], field: Field) -> None:
-    # Upstream reports a term without expressions as a duplicate, so treat the empty term as already seen.
+    # `seen` starts with the empty term, because Kubernetes reports even the first empty term as a duplicate.
     seen: list[dict[str, frozenset[str]]] = [{}]
     for term_field, term in field.iter_items(terms):
         at = term_field.child("matchLabelExpressions")

@@ -27,7 +27,7 @@ _HOST_PATH_TYPES: Final = (
     "FileOrCreate",
     "Socket",
 )
-# These patterns are rarely used, and compiling them here would slow down startup.
+# These regexes are kept as strings, because they are rarely used and compiling them would slow down startup.
 _INITIATORS: Final = {
     "iqn": r"iqn\.[0-9]{4}-[0-9]{2}\.([a-zA-Z0-9.-]+)(:[^,;*&$|\s]+)\Z",
     "eui": r"\Aeui.[a-zA-Z0-9]{16}\Z",

@@ -18,7 +18,7 @@ _MAX_GMSA_SPEC_KIB: Final = 64
 _DOMAIN_MAX: Final = 256
 _USER_MAX: Final = 104
 
-# These patterns are rarely used, and compiling them here would slow down startup.
+# These regexes are kept as strings, because they are rarely used and compiling them would slow down startup.
 _CONTROL_CHAR_PATTERN: Final = r"[\x00-\x1f\x7f]"
 _NETBIOS: Final = r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}'
 _DNS_LABEL: Final = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"

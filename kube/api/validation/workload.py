@@ -42,7 +42,7 @@ def try_parse_selector(selector: LabelSelector | None) -> labels.Selector | None
 
 
 def validate_template(template: PodTemplateSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    """Skips validation if the template equals ``accepted``, the stored template that was validated earlier."""
+    """Validates a pod template, unless it equals ``accepted``, the stored template that already passed validation."""
     if accepted is None or (template is not accepted and template != accepted):
         validate_pod_template_spec(template, field)
 
@@ -60,7 +60,9 @@ def validate_long_running_template(template: PodTemplateSpec, kind: str, field: 
 def validate_replica_counts(
     status: Any, field: Field, *attributes: str, ready: str = "readyReplicas"
 ) -> None:
-    """Checks that the given counts do not exceed ``replicas``, and that available does not exceed ready."""
+    """Checks that the given status counts are at most ``replicas``, and that availableReplicas is at most
+    readyReplicas.
+    """
     for at, number in field.iter_attribute_paths_and_values(status, *attributes):
         if number > status.replicas:
             at.report_invalid(number, "cannot be greater than status.replicas")

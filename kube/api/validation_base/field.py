@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
 COST_PER_ITEM: Final = 100
-"""The cost of validating one list item or map entry, in `kube.base.cost` units."""
+"""The estimated CPU time to validate one list item or map entry, in the units of `kube.base.cost`."""
 NEGATIVE: Final = "must be greater than or equal to 0"
 
 
@@ -43,8 +43,8 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: EnabledFeatureGates = LATEST
-    """The server's feature gates. A cached validator must take them as an argument instead of reading them
-    here, so that they are part of its cache key.
+    """The server's feature gates. A memoized validator must receive the gates as an argument instead, so that
+    they are part of its cache key.
     """
 
     def child(self, name: str, *more: str) -> Field:
@@ -245,7 +245,7 @@ class _FailFastField(Field, frozen=True, gc=False):
     """
 
     work: EventLoopWorkBudget = msgspec.field(default_factory=current_budget)
-    """The event loop's current work budget, kept here to avoid looking it up for every item."""
+    """Limits how long validation may block the event loop. It is stored here to avoid a lookup for every item."""
 
     def child(self, *_: str) -> Field:
         return self
@@ -263,7 +263,7 @@ class _FailFastField(Field, frozen=True, gc=False):
             return ()  # a shortcut for the common empty list
         if values.__class__ in _COMMON_SIZED_TYPES or isinstance(
             values, Sized
-        ):  # isinstance() on an ABC is slow
+        ):  # the class is checked first because isinstance(..., Sized) is slow
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)
 

@@ -22,7 +22,9 @@ _INTERNAL_TSV_PATH: Final = Path(__file__).parent.parent / "types" / "internal.t
 
 
 def prepare_value_for_error_message(value: object) -> object:
-    """Prepares a value for an error message by converting API structs, also in lists and maps, to the internal form."""
+    """Returns the value as Kubernetes prints it in error messages. API structs, including those in a list or
+    map, become JSON with Go field names.
+    """
     one = value
     if isinstance(value, (tuple, Mapping)):
         if not value:
@@ -66,8 +68,8 @@ def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
 
 
 _UNION_FIELDS: Final = ("Items", "AdditionalProperties", "AdditionalItems")
-"""The JSONSchemaProps fields that hold a union of a schema and another type. Upstream represents each as a
-struct with two members.
+"""The JSONSchemaProps fields that hold either a schema or another type, such as a bool. In Go, each is a
+struct with one member per alternative.
 """
 
 

@@ -152,7 +152,7 @@ def _are_metadata_lists_valid(
     any_finalizer: bool,
 ) -> bool:
     """Returns whether the owner references, finalizers and managed fields are valid. The result is cached,
-    because objects that one client creates within a second often have equal values.
+    because objects created together often have the same values.
     """
     meta = ObjectMeta(owner_references=owners, finalizers=finalizers, managed_fields=managed_fields)
     return passes_validation(_validate_metadata_lists, meta, any_finalizer)
@@ -217,8 +217,8 @@ _IMMUTABLE: Final = attrgetter(*_IMMUTABLE_FIELDS)
 def validate_object_meta_update(
     new: ObjectMeta, old: ObjectMeta, field: Field, *, any_finalizer: bool = False
 ) -> None:
-    """Validates the metadata of an update. Unchanged names and owners are not validated again. Labels and
-    annotations are always validated, because a Binding can copy invalid values to its pod.
+    """Validates the metadata of an update. Unchanged names and owner references are skipped. Labels and
+    annotations are always checked, because a stored pod may have received invalid ones from a Binding.
     """
     field = field.child("metadata")
     if old.deletion_timestamp is not None:

@@ -78,7 +78,7 @@ def _warn_about_security_annotations(
         field.key(key).warn('non-functional in v1.27+; use the "seccompProfile" field instead')
     key = f"{APPARMOR_PREFIX}{container.name}"
     if is_pod or key not in annotations or (context is not None and context.app_armor_profile is not None):
-        return  # Pods get the AppArmor warning elsewhere, when the annotation becomes a field.
+        return  # For a Pod, registry/pods/app_armor.py gives the AppArmor warning instead.
     pod = spec.security_context.app_armor_profile if spec.security_context is not None else None
     if pod is None or pod != parse_app_armor_annotation(annotations[key]):
         field.key(key).warn(APP_ARMOR_DEPRECATED)

@@ -1,1 +1,1 @@
-"""Decodes JSON as Go does, where msgspec alone would reject a body or read it differently."""
+"""Go-compatible JSON decoding, for request bodies that msgspec would reject or interpret differently."""

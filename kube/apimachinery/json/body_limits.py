@@ -30,8 +30,8 @@ MAX_OBJECTS: Final = 39_000
 """The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. It is lower than ``MAX_OBJECTS`` because each
-item of a pod's lists also adds managed fields. Real pods have up to 1,000 JSON objects.
+"""The maximum number of JSON objects in a pod or pod template. It is lower than ``MAX_OBJECTS`` because a
+pod's managedFields also grow with every list item. Real pods have up to 1,000 JSON objects.
 """
 
 MAX_FIELD_NAMES: Final = 20_000
@@ -51,8 +51,8 @@ _MAX_STORABLE_FIELD_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""The maximum number of quote characters to split at in one call, which limits how long the GIL is held. It
-must be even, so that no batch ends inside a string.
+"""The ``maxsplit`` for splitting JSON at its quote characters, so that one call does not hold the GIL for
+long. It must be even, so that no batch ends inside a string.
 """
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
@@ -82,23 +82,23 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # The decoder accepts integers that overflow float64, so check for them here. Such an integer has over 300
-    # digits, so a sample of every hundredth byte is enough to rule it out.
+    # The decoder accepts integers that overflow float64, so reject them here. Such an integer has over 300
+    # digits, so it shows up as three digits in a row even when only every 100th byte is read.
     if _THREE_DIGITS.search(data[::100]):
         _reject_overflowing_integers(data, stored)
 
 
 def enforce_limits_after_patch(new: bytes, old: bytes, max_nested_json_objects: int = MAX_OBJECTS) -> None:
-    """Checks the content limits on the result of a patch. The check is skipped if the object did not grow and
-    is no larger than ``COUNT_THRESHOLD_BYTES``.
+    """Applies ``enforce_body_limits`` to a patched object, if the object has grown or is larger than
+    ``COUNT_THRESHOLD_BYTES``.
     """
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         enforce_body_limits(new, max_nested_json_objects, old)
 
 
 def max_json_values_for_update(stored: bytes) -> int:
-    """Returns the maximum number of values allowed in an update of the object ``stored``. Conversions to JSON
-    stop when they exceed this number.
+    """Returns how many JSON values an update of the object ``stored`` may contain. Converting a YAML or
+    protobuf body to JSON is aborted beyond this limit.
     """
     return MAX_VALUES + _estimate_value_count(stored)
 
@@ -153,8 +153,9 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_nested_json_objects: i
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # The (objects, field names) limits for the object's content, its metadata and its managed fields. Managed
-    # fields get higher limits, because they have a JSON object for every field and list item.
+    # One (max objects, max field names) pair each for the object's content, its metadata and its
+    # managedFields. The last limits are higher, because managedFields has a JSON object for every field and
+    # list item.
     limits = (
         (max_nested_json_objects, MAX_FIELD_NAMES),
         (max_nested_json_objects, MAX_FIELD_NAMES),

@@ -21,7 +21,9 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero_time
 
 EXPLICIT_ZERO_TIME_MARKER: Final = ""
-"""Stands for an explicit zero time during decoding, so that it is not confused with an absent time."""
+"""A placeholder for Go's zero time (``0001-01-01T00:00:00Z``) in a request body. It keeps that value distinct
+from a missing time.
+"""
 
 
 class GoAnyDecoder(GoTypeDecoder):

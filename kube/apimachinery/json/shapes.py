@@ -175,9 +175,7 @@ def _go_decoder_for_field(struct: type[msgspec.Struct], field: msgspec.structs.F
 
 
 _TYPES_KEEPING_ZERO_TIME: Final = ("Event", "EventSeries")
-"""The types in which an explicit zero time must be preserved, because upstream treats it differently from an
-absent time.
-"""
+"""The types for which Kubernetes distinguishes Go's zero time (``0001-01-01T00:00:00Z``) from a missing time."""
 
 
 def _go_decoder_for_int(annotation: Any) -> GoTypeDecoder:

@@ -23,13 +23,15 @@ class JsonSyntaxError(ValueError):
 
 
 class JsonObjectPairs(list[tuple[str, Any]]):
-    """A JSON object from the exact parser: a list of (key, value) pairs that may contain duplicate keys."""
+    """A JSON object as ``parse_json_losslessly`` returns it: a list of (key, value) pairs that may contain
+    duplicate keys.
+    """
 
     __slots__ = ()
 
 
 Number = msgspec.Raw
-"""A JSON number kept as its original text. The exact parser uses it for all numbers except plain integers."""
+"""A JSON number kept as its original text. ``parse_json_losslessly`` uses it for all numbers except plain integers."""
 
 
 def is_int64(number: int) -> bool:
@@ -43,7 +45,7 @@ def require_float64_range(text: str) -> None:
 
 
 def _parse_float(text: str) -> float:
-    """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises JsonSyntaxError."""
+    """Parses a float. A whole number is returned as an int, because Go encodes 1.0 as 1. Raises JsonSyntaxError."""
     require_float64_range(text)
     number = float(text)
     return int(number) if number.is_integer() and abs(number) < 1e21 else number
@@ -96,7 +98,7 @@ def parse_json_losslessly(data: bytes) -> JsonTree:
     text = data.decode("utf-8", "replace")
     try:
         tree = _EXACT_DECODER.decode(text)
-        _ENCODE(tree)  # detects lone surrogates, which are replaced below as in Go
+        _ENCODE(tree)  # raises UnicodeEncodeError for lone surrogates, which Go replaces
         return tree
     except json.JSONDecodeError as error:
         raise JsonSyntaxError(_to_go_error_message(_reparse_with_raw_bytes(error, data))) from None
@@ -247,8 +249,8 @@ _STRING_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]', re.DOTALL)
 
 
 def _reparse_with_raw_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeError:
-    """Parses the input again with its invalid UTF-8 bytes preserved, and returns the resulting error. This is
-    needed for input such as UTF-16.
+    """Returns the syntax error for the original bytes. The first parse replaced invalid UTF-8 with U+FFFD, so
+    its error could name the wrong character, for example for UTF-16 input.
     """
     if "\ufffd" not in error.doc:
         return error

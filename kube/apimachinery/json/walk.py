@@ -28,9 +28,7 @@ class TypeMismatch(msgspec.Struct, frozen=True):
     held: str
     """The Go type of the value: ``string``, ``bool``, ``int64``, ``float64``, ``slice`` or ``map``."""
     shown: str
-    """The value as the error message describes it: its JSON type, plus its digits if it is an out-of-range
-    number.
-    """
+    """How the error message describes the value: its JSON type, followed by the number itself if it is out of range."""
     wanted: str
     path: tuple[tuple[type[msgspec.Struct], str], ...]
     is_apart: bool = False

@@ -64,8 +64,8 @@ class _CompareWalker:
     def _compare_unequal_values(
         self, node: SchemaNode, form: str, old: JsonTree, new: JsonTree, path: Path
     ) -> None:
-        """Compares two unequal values as the type ``form``, which is "map", "list" or "scalar". A value of
-        another type counts as empty.
+        """Records the differences between two unequal values. ``form`` says whether to compare them as a
+        "map", "list" or "scalar". A value that is not of that type is treated as empty.
         """
         if form == "map":
             kind = node.map
@@ -184,8 +184,8 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Collects the paths that a field manager owns by applying this map. If a field in the schema holds a
-    list or a non-empty map, the manager owns the contents, but not the field itself.
+    """Appends to ``found`` the paths that a field manager owns after applying this map. For a declared field
+    that holds a list or a non-empty map, only the paths below the field are added.
     """
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED

@@ -11,7 +11,7 @@ from kube.apimachinery.patch.json_patch import json_values_equal
 from kube.apimachinery.serializer import encode
 
 COST_PER_ITEM: Final = 10
-"""The cost of visiting one map entry or list item, in `kube.base.cost` units."""
+"""The estimated CPU time to visit one map entry or list item, in the units of `kube.base.cost`."""
 
 
 class AbsentSentinel:
@@ -69,8 +69,8 @@ def values_equal(left: JsonTree, right: JsonTree) -> bool:
 
 
 def classify_as_map_list_or_scalar(node: SchemaNode, value: JsonTree) -> str:
-    """Returns the value's type: "map", "list" or "scalar". If the value is null or the schema forbids its
-    type, returns a type that the schema allows.
+    """Classifies the value as "map", "list" or "scalar". For null, or for a value that does not fit the
+    schema, the schema's own type is returned.
     """
     if isinstance(value, dict):
         if node.map is not None:

@@ -56,11 +56,13 @@ def encode_fields_v1(fields: FieldSet) -> msgspec.Raw:
 
 
 _ENCODE: Final = msgspec.json.Encoder().encode
-"""This encoder preserves the order of keys."""
+"""A JSON encoder that keeps dict keys in insertion order instead of sorting them."""
 
 
 def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
-    """Converts the set to nested dicts, in which the key ``.`` marks a member that also has children."""
+    """Converts field paths to nested dicts, as in ``fieldsV1``. If both a path and paths below it are given,
+    its dict gets the extra key ``.``.
+    """
     root: dict[str, Any] = {}
     for path in fields:
         node = root
@@ -75,13 +77,14 @@ def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
 
 
 _LEAF: Final[dict[str, Any]] = {}
-"""The shared value for members without children."""
+"""The empty dict shared by all leaves of a ``fieldsV1`` tree."""
 
 
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
-    # If all keys start with `f:`, alphabetical order is already correct.
+    # Alphabetical order is correct for field names (`f:`). List items (`i:`, `k:`, `v:`) need a special
+    # order.
     if keys and not keys[-1].startswith("f"):
         keys = sort_in_chunks(keys, _element_sort_key)
     return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}

@@ -43,8 +43,8 @@ _OWNER_UID_KEY_SUFFIX: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET_MANAGED_FIELDS: Final[Entries] = (ManagedFieldsEntry(),)
-"""The managedFields value with which an update clears an object's managed fields. An empty list in a request
-is decoded to this value too, so that it is not mistaken for an absent list.
+"""A client sends this managedFields value, ``[{}]``, to clear an object's managed fields. ``[]`` is decoded
+to the same value, to distinguish it from an omitted field.
 """
 
 _NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
@@ -260,10 +260,10 @@ class FieldManager:
 
 
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1``, ignoring the UID in its owner reference. Returns None if it is malformed.
+    """Decodes a ``fieldsV1`` with the UID removed from its owner reference. Returns None if it is malformed.
 
-    Without the UID, similar objects such as the Leases of thousands of nodes share one cached field set. An
-    update that changes an owner reference does not match that set, so it is processed in full.
+    Removing the UID lets similar objects, such as node Leases, share one cache entry. An update that changes
+    an owner reference won't match the result, and so takes the slow path.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

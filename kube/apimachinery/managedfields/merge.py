@@ -84,11 +84,10 @@ def _merge_list(kind: ListSchema, live: list[JsonTree], applied: list[JsonTree])
 def _merged_list_order(
     left: list[str], right: list[str], counts: dict[str, int]
 ) -> Iterator[tuple[str, int | None]]:
-    """Yields (path element, index) for each item of the merged list. The index refers to the live list, and
-    is None for an applied item.
+    """Yields (path element, index in the live list) for each item of the merged list. The index is None for
+    an applied item.
 
-    Items that exist only in the live list keep their position relative to the items that the live and applied
-    lists share.
+    Items that were not applied keep their position relative to the items that are in both lists.
     """
     in_right, done = set(right), set[str]()
     shared = iter([element for element in right if element in counts])

@@ -222,8 +222,8 @@ class IPAddressRepairController:
     def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Don't let the worker inherit the current request's context variables. If the request came from a
-            # leader, the worker's writes would fail once that leader lost its Lease.
+            # Start the worker with empty context variables. Otherwise it could inherit the leader election
+            # Lease of the current request's sender, and its writes would fail once that Lease is lost.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:

@@ -52,7 +52,7 @@ class SystemObjectReconciler:
         self._log = get_logger(__name__)
 
     async def ensure_authentication_config(self) -> None:
-        """Raises ApiError."""
+        """Writes the `extension-apiserver-authentication` ConfigMap. Raises ApiError."""
         await self._bootstrap.ensure_authentication_config(*self._authorities)
 
     async def ensure_service(self) -> None:

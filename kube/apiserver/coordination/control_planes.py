@@ -117,9 +117,8 @@ class ControlPlaneRegistry:
             found = await self._store.range(CONTROL_PLANES_KEY)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # If the list is missing, any existing Nodes belong to an earlier release, which ran a single
-            # control plane. Treat their numbers as free, so that the new control plane takes over these
-            # Nodes.
+            # A store without a control plane list is new or comes from an earlier release. Treat all node
+            # numbers as free, so that this control plane takes over any existing Nodes.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes

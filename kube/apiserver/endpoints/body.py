@@ -36,7 +36,7 @@ from kube.base.offload import offload
 from kube.client.interface import Patch
 
 MAX_YAML_BYTES_ON_LOOP: Final = 4 * 1024
-"""The largest YAML body, in bytes, that is parsed on the event loop. Larger documents can take seconds."""
+"""YAML bodies larger than this are parsed in a thread, because parsing them can take seconds."""
 
 Row = Resource | Subresource
 """The resource or subresource that determines a body's expected kind."""
@@ -62,8 +62,8 @@ class BodyReader:
     ) -> Any:
         """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object being replaced. If it already exceeds a limit, the new object may
-        do so too.
+        ``stored`` is the JSON of the object being replaced. The new object may exceed a size limit that the
+        stored object already exceeds.
         """
         mode = field_validation or serializer.WARN
         body = data

@@ -49,7 +49,9 @@ async def decode_body(request: HttpRequest) -> None:
 
 
 async def encode_response(response: HandlerResponse) -> None:
-    """Replaces a JSON body with its CBOR. A watch transcodes its own events."""
+    """Converts a JSON response to CBOR. For a watch, this only sets the content type, because the watch
+    converts each event itself.
+    """
     if isinstance(response, HttpStream) and response.content_type == JSON:
         response.content_type = f"{CBOR}-seq"
     elif isinstance(response, HttpResponse) and response.content_type == JSON:
@@ -75,7 +77,8 @@ def _encode_strings_as_bytes(value: Any) -> Any:
 
 def _cbor_to_json(data: bytes) -> bytes:
     charge_loop_work_budget(2 * len(data))
-    # Other tags stand for their content. The library would build objects from them, and follow references.
+    # By default, ignore a CBOR tag and keep the value that it wraps. Otherwise cbor2 would build arbitrary
+    # objects and follow references.
     tags: dict[int, Callable[[Any, bool], Any]] = defaultdict(lambda: lambda content, _: content)
     tags |= dict.fromkeys((1, 2, 3), lambda *_: cbor2.undefined)  # epoch times and bignums are rejected
     tags[21] = lambda content, _: urlsafe_b64encode(content).rstrip(b"=")
@@ -100,7 +103,8 @@ def _cbor_to_json(data: bytes) -> bytes:
 
 class _JsonTreeBuilder:
     def __init__(self) -> None:
-        # The exact limits are checked on the JSON. They count metadata, managed fields and the rest separately.
+        # This is only a rough limit. The exact check runs later on the JSON, and counts the values of three
+        # parts separately: metadata, managedFields and the rest.
         self._values_left = 3 * MAX_VALUES
 
     def build(self, value: Any) -> Any:

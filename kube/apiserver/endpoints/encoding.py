@@ -42,7 +42,7 @@ Body = bytes | Iterator[Piece]
 PIECE: Final = 256 * 1024
 """The chunk size of a long response, in bytes. Producing a chunk takes at most a few milliseconds."""
 _YAML_COST_PER_BYTE: Final = 5
-"""The cost of converting one byte of JSON to YAML, in `kube.base.cost` units."""
+"""The estimated CPU cost of converting one byte of JSON to YAML, charged to the event loop's work budget."""
 _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 """An object with more bytes of JSON than this is converted to YAML in parts."""
 _YAML_BATCH_MEMBERS: Final = 1000
@@ -54,7 +54,7 @@ different syntax.
 _YAML_BATCH_BYTES: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
 _PROTOBUF_BYTES_PER_COST_UNIT: Final = 2
-"""Converting to protobuf charges one unit of the event loop's work budget for this many bytes of JSON."""
+"""Used to estimate the CPU cost of converting JSON to protobuf: the JSON's size is divided by this number."""
 _PROTOBUF_BATCH_BYTES: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
 _DEFAULT_ITEM_SIZE: Final = 4 * 1024

@@ -403,7 +403,9 @@ class FilterChain:
 
 
 async def _prevent_compression(inner: Inner, exchange: RequestState) -> HandlerResponse:
-    """Keeps the connection from compressing an API response. OpenAPI and metrics do not depend on the gate."""
+    """Turns off response compression, except for OpenAPI and metrics. This filter is used when the
+    APIResponseCompression feature gate is off.
+    """
     response = await inner(exchange)
     if not exchange.request.path.startswith(("/openapi/", "/metrics")):
         exchange.request.headers.popall("Accept-Encoding", None)

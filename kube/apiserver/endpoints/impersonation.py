@@ -48,8 +48,8 @@ class ImpersonationResult(Struct, frozen=True):
 
 
 class _ImpersonationMode(Struct, frozen=True):
-    """A mode of constrained impersonation (KEP-5284), or legacy impersonation if the name is empty. The
-    caller needs the mode's `verb` for everything that it impersonates.
+    """One way to authorize impersonation, with its own RBAC `verb`. A named mode is a form of constrained
+    impersonation (KEP-5284). An empty name means legacy impersonation.
     """
 
     name: str
@@ -95,16 +95,18 @@ _MODES: Final = (
 )
 """The impersonation modes in upstream's order. The mode that allows the request determines the user's groups."""
 _UNCONSTRAINED: Final = _ImpersonationMode("", lambda *_: True)
-"""The only mode without the gate ConstrainedImpersonation. It is the legacy mode, but checks the UID last."""
+"""The mode used when the ConstrainedImpersonation feature gate is off. It works like legacy impersonation,
+except that permission for the UID is checked last.
+"""
 
 _CACHE_SIZE: Final = 10_000
 
 
 class Impersonator:
-    """Authorizes impersonation by trying each mode in turn. The mode that last succeeded for a caller is
-    tried first.
+    """Authorizes impersonation by trying each mode (constrained or legacy) in turn, starting with the one
+    that last succeeded for the caller.
 
-    If that was the legacy ``impersonate`` verb, a denied caller gets the error message for that verb.
+    If all modes deny the request, the caller gets the first error.
     """
 
     def __init__(self, authorizer: Authorizer, features: EnabledFeatureGates = LATEST) -> None:
@@ -155,8 +157,8 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    # Drop the values of the caller's `extra` attributes. They differ per pod, and all pods of a service
-    # account must get the same decision.
+    # Keep only the keys of the caller's `extra` attributes. The values differ per pod, but all pods of a
+    # service account must get the same authorization decision.
     if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED_NODE_KEYS_EXTRA: tuple(sorted(caller.extra))})
     if mode.name:

@@ -71,8 +71,8 @@ def validate_and_default_options(
 
 
 def _with_watch_defaults(options: RequestOptions) -> RequestOptions:
-    """Sets sendInitialEvents if the watch allows bookmarks and would start with the existing objects anyway.
-    For the client, only the bookmark events change.
+    """Turns on sendInitialEvents for a watch that allows bookmarks and would receive the existing objects
+    anyway. The client notices this only in its bookmark events.
     """
     is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
     if is_implied and options.allow_watch_bookmarks:

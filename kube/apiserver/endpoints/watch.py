@@ -44,7 +44,9 @@ _TIME_SLICE_PER_EVENT: Final = 0.00002
 can catch up.
 """
 _PAUSE_THRESHOLD_SECONDS: Final = 0.001
-"""The flusher pauses between rounds only if flushing all streams took at least this many seconds."""
+"""If flushing all watch streams takes at least this many seconds, the next flush is delayed so that other
+tasks can run.
+"""
 _MAX_PAUSE_SECONDS: Final = 0.02
 
 
@@ -108,11 +110,13 @@ class WatchFrameEncoder:
         tracer: Tracer | None = None,
         transcode: Callable[[bytes], bytes] | None = None,
     ) -> None:
-        """`resource` is the watched resource. `now` is used to compute the ages shown in Tables.
+        """`resource` is the watched resource.
 
-        Set `chunked` for an HTTP body, and clear it for a WebSocket, where each frame is one message. With
-        `gzipped`, frames are compressed when they are written. With a `tracer`, plain JSON events carry their
-        trace context. `transcode` converts each JSON event to another format.
+        - `now` is used to compute the ages shown in Tables.
+        - `chunked` is true for an HTTP body and false for a WebSocket.
+        - `gzipped` compresses each write.
+        - `tracer` adds the trace context to plain JSON events.
+        - `transcode` converts each JSON event to another format.
         """
         self._chunked = chunked
         self._gzipped = gzipped

@@ -43,14 +43,14 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A priority level counts as overloaded once requests have kept queuing for this many seconds. The seconds
-are CPU time, so that waiting for a slow webhook does not count.
+"""A priority level is overloaded once its requests have had to queue for this many seconds in a row. This is
+measured in CPU time, so that waiting for a slow webhook does not count.
 """
 _OVERLOAD_RESET_SECONDS: Final = 1.0
 """A burst or overload ends when no request has been queued for this long."""
 _FIELD_MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
 _MAX_FLOWS: Final = 1024
-"""The size of the cache that maps request digests to flows."""
+"""The size of the cache that remembers which flow (FlowSchema and distinguisher) a request belongs to."""
 
 
 class Flow:

@@ -59,8 +59,8 @@ class PriorityLevel:
         self.steps = 0
         """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
         self.pieces = 0
-        """The number of response chunks sent in this event loop iteration. They count against the level's
-        work limit in the next iteration.
+        """The number of response chunks sent in this event loop iteration. Each chunk reduces the work that
+        this priority level may do in the next iteration.
         """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
@@ -80,8 +80,8 @@ class SeatAllocator:
         self._levels: dict[str, PriorityLevel] = {}
         self._size = 0
         self._committed = 0
-        """The number of seats that cannot be lent out. Each level contributes its seats in use, or its
-        guaranteed seats if those are more.
+        """The number of seats that cannot be lent out: the sum of max(seats in use, guaranteed seats) over
+        all priority levels.
         """
         self._is_crowded = False
         """Whether any priority level may have queued requests."""
@@ -130,8 +130,8 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def reset_work_and_admit_waiters(self) -> bool:
-        """Resets each level's work count for a new event loop iteration, and admits waiting requests. Returns
-        whether any level has already used part of its new work limit.
+        """Starts a new event loop iteration: resets each priority level's work counter and admits queued
+        requests. Returns whether any counter is above zero afterwards.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

@@ -47,8 +47,8 @@ def compress_as_gzip_member(data: bytes) -> bytes:
         zlib.DEFLATED,
         _GZIP_WINDOW_BITS,
     )
-    # Go's gzip reader holds back a member's final block until the next member arrives. Flush first, so that
-    # the final block contains no data.
+    # Flush before finishing, so that the last gzip block contains no data. Go clients would not see data in
+    # that block until the server's next write.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

@@ -111,7 +111,9 @@ class Connection(asyncio.Protocol):
         self._paused = False
         """Whether reading is paused because the client pipelines requests faster than they are handled."""
         self._is_sending = False
-        """Whether the connection's last response was written before the request had been fully received."""
+        """Whether the client may still be sending a request that has already been answered. If so, closing
+        the connection is delayed.
+        """
         self._last_activity = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]

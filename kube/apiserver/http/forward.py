@@ -40,9 +40,7 @@ _CREDENTIALS: Final = frozenset(("authorization", "cookie"))
 _IDENTITY_HEADER_PREFIXES: Final = ("x-remote-", "impersonate-")
 """Extension servers trust headers with these prefixes, so they must not come from the client."""
 _SERVER_SET_HEADERS: Final = frozenset(("date", "server", "content-type"))
-"""Response headers that are not copied as they are. The API server writes its own Date and Server, and passes
-the content type on separately.
-"""
+"""The backend's response headers that are not copied to the client. The API server writes these headers itself."""
 _STATUSES_WITHOUT_BODY: Final = (204, 304)
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]

@@ -83,7 +83,7 @@ class HttpRequest:
     originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
     """Maps the decoded (name, value) of each non-UTF-8 header to its original bytes."""
     transcode: Callable[[bytes], bytes] | None = None
-    """Converts a JSON document to the format that the client prefers, if no handler knows that format."""
+    """Converts the JSON response to CBOR. It is None unless the client prefers CBOR."""
 
     def __init__(
         self,

@@ -20,7 +20,9 @@ UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 
 
 class CorruptObjectDeleter(ObjectDeleter):
-    """Deletes an undecodable stored value, unless it changes in the meantime. The ``object`` attribute stays None."""
+    """Deletes a stored object that cannot be decoded. It is not deleted if it changed after it was checked.
+    ``self.object`` is always None.
+    """
 
     _revision = 0
 

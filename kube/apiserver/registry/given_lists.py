@@ -31,8 +31,8 @@ ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] =
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""Maps (apiVersion, kind) to the paths of list fields that are serialized even when empty. Lists nested in an
-atomic list are left out.
+"""Maps (apiVersion, kind) to the paths of list fields that are serialized even when empty. This table omits
+fields inside an atomic list (`listType=atomic`).
 """
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 

@@ -53,7 +53,8 @@ class JobStrategy(Strategy):
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        # Defaulting gives a Job without labels the same dict as its template, so `is` detects that case.
+        # If the Job had no labels, defaulting made it share its template's label dict. The `is` check detects
+        # this.
         has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:

@@ -57,10 +57,10 @@ def _build_field_getter(zero: Any, field: SelectableField) -> FieldGetter:
 
 
 def _string_attribute_path(value: Any, path: str) -> str | None:
-    """Converts a JSON field path to a Python attribute path. Returns None unless the field always holds a
+    """Converts a JSON field path to a Python attribute path. Returns None if the field is not always a
     string.
 
-    ``value`` is an empty object of the kind, in which every optional field is None.
+    ``value`` is an instance of the kind with default values. It is inspected to find the field's type.
     """
     steps: list[str] = []
     for step in path.split("."):
@@ -75,7 +75,9 @@ def _string_attribute_path(value: Any, path: str) -> str | None:
 
 
 _CHARS_PER_FILTER: Final = 1024
-"""The estimated cost of matching one object grows by 1 for every this many characters of selector text."""
+"""Used to estimate the CPU cost of matching a selector against one object: the selector's length is divided
+by this number.
+"""
 _COST_PER_CHAR: Final = 7
 """The estimated CPU cost of parsing one selector character, charged to the event loop's work budget."""
 

@@ -25,8 +25,8 @@ _COST_PER_CHAR: Final = 7
 
 
 def restrict_to_shard(selection: Selection, text: str) -> Selection:
-    """Adds a shard selector to a selection. Call this through ``offload``. Raises ApiError, with upstream's
-    status 500.
+    """Adds a shard selector to a selection. Parsing can be slow, so call this through ``offload``. As in
+    upstream, an invalid selector raises ApiError 500.
     """
     charge_loop_work_budget(_COST_PER_CHAR * len(text))
     try:

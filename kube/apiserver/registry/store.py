@@ -66,10 +66,10 @@ quota and IPs reserved for it must be kept.
 
 
 class Store:
-    """Serves a stored resource or, with a different strategy, a subresource such as status.
+    """Serves a stored resource, or one of its subresources such as status.
 
-    ``unattended`` lists the controllers that this resource needs but that are disabled. A client that creates
-    an affected object gets a warning.
+    ``unattended`` lists disabled controllers. A client gets a warning if it creates an object that needs one
+    of them.
     """
 
     def __init__(
@@ -331,8 +331,8 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # With a limit, a list is read at exactly the requested resourceVersion. Upstream also always sets one
-        # here.
+        # Always set a limit, as upstream does. A list with a limit is read at exactly the requested
+        # resourceVersion.
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:

@@ -176,15 +176,15 @@ class Strategy:
     ) -> list[FieldError]:
         """Returns the validation errors that should reject the update.
 
-        An object imported from a cluster dump may be invalid from the start. Such old errors must not block
-        status updates or finalizer removal, or the object's namespace could never be deleted. Custom
-        resources are not covered, because they have validation ratcheting.
+        An object imported from a cluster dump may already be invalid. Its existing errors must not block
+        status updates or finalizer removal, or its namespace could never be deleted. For custom resources,
+        all errors are returned, because validation ratcheting already handles this case.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        # If the stored generation is negative, an observedGeneration copied from it is invalid too. Ignore
-        # that error.
+        # Ignore errors about observedGeneration if the stored generation is negative, because controllers
+        # just copy that invalid value.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.prepend_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)

@@ -23,8 +23,8 @@ class DeploymentStrategy(Strategy):
 
 
 class DaemonSetStrategy(Strategy):
-    """Counts changes to the pod template in an annotation. Older API versions had the field
-    templateGeneration for this.
+    """Keeps a counter of pod template changes in an annotation of the DaemonSet. The annotation replaces the
+    templateGeneration field of older API versions.
     """
 
     def prepare_for_create(self, ctx: Context, obj: DaemonSet) -> DaemonSet:

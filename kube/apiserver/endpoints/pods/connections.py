@@ -64,7 +64,8 @@ class PodConnectHandler:
         features: EnabledFeatureGates,
     ) -> HandlerResponse:
         """Serves a log, exec, attach, portforward or proxy request. Raises ApiError."""
-        # A WebSocket opens with GET, but a command can change anything.
+        # With this feature gate, even a WebSocket's GET request needs `create` permission, because a command
+        # run in a pod can change anything.
         needs_create = "AuthorizePodWebsocketUpgradeCreatePermission" in features
         call = Request(
             verb="get" if info.verb == "get" and not needs_create else "create",
@@ -175,10 +176,10 @@ class PodConnectHandler:
 def _drop_disabled_websocket_protocol(
     request: HttpRequest, subresource: str, features: EnabledFeatureGates
 ) -> HttpResponse | None:
-    """Removes the WebSocket subprotocol whose gate is off from the client's offer. Returns a 403 response if
-    no other is left, which makes kubectl fall back to SPDY.
+    """Removes a WebSocket subprotocol from the request if its feature gate is off. If the client offered no
+    other subprotocol, returns a 403 response, which makes kubectl fall back to SPDY.
 
-    Since 1.36 these gates change nothing for clients, because kubelets speak both subprotocols themselves.
+    Does nothing since Kubernetes 1.36, where kubelets support these subprotocols themselves.
     """
     if subresource == "portforward":
         protocol, is_on = "SPDY/3.1+portforward.k8s.io", "PortForwardWebsockets" in features

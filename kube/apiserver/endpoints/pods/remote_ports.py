@@ -16,8 +16,8 @@ from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import PORT_FORWARD_PROTOCOL, Dial, Streams, forward_port, open_spdy_channels
 
 REFUSAL_SECONDS: Final = 0.1
-"""How long to wait for an error after first connecting to a pod's port, in seconds. Kubelets do not confirm a
-connection, so no error means success.
+"""How many seconds to wait for an error after first connecting to a pod's port. Kubelets report only
+failures, so the connection counts as open if no error arrives in time.
 """
 _CACHE_SIZE: Final = 1024
 

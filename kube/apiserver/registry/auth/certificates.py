@@ -64,8 +64,8 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Returns ``new`` with its conditions of type `kind` reset to those in ``old``. If one was added or
-    removed, returns ``new`` unchanged, so that validation rejects the update.
+    """Undoes a client's edits to the conditions of type `kind`. If the client added or removed such a
+    condition, returns ``new`` unchanged, so that validation rejects the update.
     """
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):

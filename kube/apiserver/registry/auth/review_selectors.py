@@ -56,9 +56,11 @@ def _validate_selector(selector: AnySelector, field: Field) -> None:
 
 
 def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
-    """Returns a review's field selector and label selector as strings, and a message about any ignored parts.
+    """Returns an access review's field selector and label selector as strings, and a message about any
+    ignored parts.
 
-    Ignoring a requirement is safe: the review then asks for access to more objects, not fewer.
+    Ignoring part of a selector cannot grant extra access, because the review then checks access to more
+    objects.
     """
     of_fields, first = _selector_to_string(
         "fieldSelector", asked.field_selector, fields.parse_field_selector, _format_field_requirements

@@ -171,7 +171,8 @@ class TokenRest(CreateOnlyRestHandler):
             name=group,
         )
         await authorize_or_raise(self._authorizer, asked)
-        # One error for all cases, so that the response reveals nothing about the configuration.
+        # Use the same error for every failure below, so that it reveals nothing about the webhook
+        # configuration.
         denied = forbidden(GroupResource("", "serviceaccounts/token"), account.name, "token request denied")
         try:
             found = await self._get_object(ctx, f"{wanted.kind.lower()}s", wanted.name, _WEBHOOK_GROUP)

@@ -37,8 +37,8 @@ _SCHEDULING_GATED_CONDITION: Final = PodCondition(
 
 class PodStrategy(Strategy):
     def __init__(self, resource: Resource, *, has_gangs: bool) -> None:
-        """``has_gangs`` says whether PodGroups are served. If not, `schedulingGroup` is dropped from new
-        pods, like any disabled field.
+        """``has_gangs`` says whether the PodGroup API (gang scheduling) is enabled. If not, the
+        `schedulingGroup` field is dropped from new pods.
         """
         super().__init__(resource)
         self._has_gangs = has_gangs

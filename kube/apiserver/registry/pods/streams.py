@@ -40,7 +40,7 @@ class LogRest:
         container = resolve_container_name(pod, options.container)
         if not pod.spec.node_name:
             return None
-        if options.stream not in (None, "All"):  # the kubelet's answer: kubelets keep the gate's default
+        if options.stream not in (None, "All"):  # kubelets cannot return stdout or stderr alone
             raise bad_request(
                 f'unable to return the given log stream: "{options.stream}". '
                 "Please enable PodLogsQuerySplitStreams feature gate in kubelet"

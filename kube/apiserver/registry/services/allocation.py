@@ -50,7 +50,7 @@ class _NodePortTracker:
         self.ended = False
 
     def mark_tracked_ports_in_use(self) -> None:
-        """Makes the allocator treat the tracked ports as in use."""
+        """Makes the allocator treat the node ports of all stored Services as in use."""
         self._allocator.held = self._held
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:

@@ -41,9 +41,10 @@ class InvalidAddressError(AllocationError):
 class IPAllocator:
     """Allocates cluster IPs.
 
-    ``default`` holds the comma-separated CIDRs of the default ServiceCIDR, which some clusters do not store
-    as an object. ``prepare`` waits until every stored Service has its IPAddress objects, which earlier
-    releases did not create.
+    ``default`` holds the default Service CIDRs, separated by commas. It is needed because some clusters store
+    no ServiceCIDR object for them.
+
+    ``prepare`` waits until the missing IPAddress objects of Services from earlier releases have been created.
     """
 
     def __init__(

@@ -48,8 +48,8 @@ def diagnose_service_ip(
 
 
 def diagnose_ip_address(address: IPAddress, parent: Service | None) -> RepairAction | None:
-    """Returns how to repair an IPAddress that its Service does not use, or None if nothing is wrong. Pass
-    only addresses that the allocator created and whose grace period has ended.
+    """Returns the repair for a leaked IPAddress, or None if its Service (``parent``) uses it. Call this only
+    for addresses that the allocator created, and only after their grace period.
     """
     if ip_addresses.service_owns_address(parent, address):
         return None

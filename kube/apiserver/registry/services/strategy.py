@@ -170,7 +170,9 @@ def _keep_allocated_node_ports(
 async def _allocate_cluster_ips(
     spec: ServiceSpec, operation: AllocationTransaction, name: str, held: int = 0
 ) -> ServiceSpec:
-    """Allocates one cluster IP per IP family. ``held`` is the number of leading families that already have an IP."""
+    """Allocates one cluster IP per IP family. The first ``held`` families are skipped, because they already
+    have an IP.
+    """
     if not _needs_cluster_ip(spec) or spec.cluster_ips[:1] == (services.CLUSTER_IP_NONE,):
         return spec
     asked = spec.cluster_ips + ("",) * (len(spec.ip_families) - len(spec.cluster_ips))
