@@ -73,7 +73,7 @@ async def test_a_later_cluster_on_the_same_etcd_continues_the_first(server: Serv
         assert len((await cluster.client.list(Node)).items) == 2
         assert authority is not None
         assert cluster._api.authority.certificate == authority.certificate
-    assert asyncio.all_tasks() == before
+    assert asyncio.all_tasks() - before == set()  # tasks of earlier tests on this loop may have ended
 
 
 @pytest.mark.long
@@ -120,7 +120,7 @@ async def test_an_unreachable_etcd_leaves_nothing_behind() -> None:
     cluster = Cluster(store=Etcd3Config(endpoints=(endpoint,), request_timeout=1.0))
     with pytest.raises(UnreachableError, match=endpoint):
         await cluster.start()
-    assert asyncio.all_tasks() == before
+    assert asyncio.all_tasks() - before == set()  # tasks of earlier tests on this loop may have ended
 
 
 @one_loop

@@ -30,10 +30,10 @@ API_PORT: Final = 6443
 )
 @click.option(
     "--discovery-token-ca-cert-hash",
-    "authority",
+    "ca_cert_hash",
     default="",
     metavar="sha256:HASH",
-    help="The hash of the cluster's certificate authority, if the token is one of kubeadm.",
+    help="The hash of the cluster's CA certificate. A kubeadm token needs it.",
 )
 @click.option("--node-name", help="The name of the new node.  [default: this machine's name]")
 @click.option(
@@ -60,7 +60,7 @@ API_PORT: Final = 6443
 def join(  # noqa: PLR0917  # click passes them by name
     host: str,
     token: str | None,
-    ca: str,
+    ca_cert_hash: str,
     node_name: str | None,
     node_ip: str | None,
     port: int | None,
@@ -84,7 +84,7 @@ def join(  # noqa: PLR0917  # click passes them by name
     name = node_name or socket.gethostname().lower()
     try:
         server = normalize_server_url(host if "://" in host else f"https://{host}")
-        parsed = JoinToken.parse(token, ca) if token else None
+        parsed = JoinToken.parse(token, ca_cert_hash) if token else None
     except KubeconfigError:
         raise CommandError(f"{host!r} is not a host; write HOST or HOST:PORT") from None
     except ValueError as error:

@@ -11,7 +11,7 @@ import asyncio, sys
 from pathlib import Path
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.network.node_network import NodeNetwork
-from kube.cri.network.packets import ICMP, ICMP6, REPLY, REQUEST, build_echo_message
+from kube.cri.network.packets import ICMP, ICMP6, ECHO_REPLY_TYPES, ECHO_REQUEST_TYPES, build_echo_message
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.network.vxlan import TunnelEndpoint, VxlanTunnels
 
@@ -70,9 +70,9 @@ async def main(folder, number, own, other):
 
     for family, address, size in ((2, "172.30.0.1", 5000), (10, "fd30::1", 1400)):
         print(len(await exchange(family, (address, 80), b"x" * size)), flush=True)
-    ping = build_echo_message(REQUEST[ICMP], 7, b"\\0\\1hello")
-    print((await exchange(2, ("172.30.0.1", 0), ping, 3, ICMP))[20:] == build_echo_message(REPLY[ICMP], 7, b"\\0\\1hello"), flush=True)
-    ping = build_echo_message(REQUEST[ICMP6], 7, b"\\0\\1hello")
+    ping = build_echo_message(ECHO_REQUEST_TYPES[ICMP], 7, b"\\0\\1hello")
+    print((await exchange(2, ("172.30.0.1", 0), ping, 3, ICMP))[20:] == build_echo_message(ECHO_REPLY_TYPES[ICMP], 7, b"\\0\\1hello"), flush=True)
+    ping = build_echo_message(ECHO_REQUEST_TYPES[ICMP6], 7, b"\\0\\1hello")
     print((await exchange(10, ("fd30::1", 0), ping, 3, ICMP6))[4:] == ping[4:], flush=True)
     await asyncio.to_thread(sys.stdin.readline)
     await tunnels.set_routes({})
