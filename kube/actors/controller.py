@@ -47,7 +47,7 @@ a real error. Until then, a stale cache is assumed to be the cause.
 """
 
 MAX_DELAY_SECONDS: Final = 600.0
-"""The longest time for which a key is delayed. Without this limit, a change of the wall clock could postpone
+"""The upper limit on a reconciler's ``requeue_after``. Without it, a change of the wall clock could postpone
 a reconcile for much too long.
 """
 
@@ -55,9 +55,9 @@ Message = str | Synced | AddAfter | _RequeueDelayExpired
 """A message to a controller actor. A plain string is a key to reconcile immediately."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
-"""A function that registers event handlers with the informers and returns their names. The workers wait for a
-`Synced` message with each name. The function is called on every start of the actor, so that all keys are
-queued again after a restart.
+"""A function that registers event handlers with informers and returns the informers' names. The controller
+starts reconciling once it has a `Synced` message for each name. The function runs on every start of the
+actor, so a restart queues all keys again.
 """
 
 

@@ -123,11 +123,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         watch_crds: bool = True,
     ) -> None:
         """``resources`` are the resources that the API serves, by default the built-in ones. If
-        ``watch_crds`` is false, include the custom resources.
+        ``watch_crds`` is false, ``resources`` must also list the custom resources.
 
-        The manager adds each controller that it starts on demand to the set ``activated``. A later manager
-        that gets the same set starts those controllers immediately, so that they clean up after missed
-        deletions.
+        ``activated`` collects the names of the controllers that were started on demand. Pass the same set to
+        a restarted manager: it then starts those controllers immediately, so that they clean up after objects
+        deleted in the meantime.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -296,8 +296,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
-            # After a restart, requeue the keys that were still pending. Informers only resend the keys of
-            # objects that still exist.
+            # After a restart, requeue the keys that were waiting for the caches to catch up. The informers
+            # would not resend the key of a deleted object.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),

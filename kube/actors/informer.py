@@ -37,16 +37,16 @@ __all__ = [
 _LOG: Final = get_logger(__name__)
 
 Tell = tuple[Ref[Any], Any]
-"""A (receiving actor, message) pair. The receiver's mailbox must use Overflow.COALESCE if the messages are
-keys, and Overflow.WAIT otherwise.
+"""An actor and the message to send to it. The actor's mailbox must use Overflow.COALESCE if the messages are
+work queue keys, and Overflow.WAIT otherwise.
 """
 
 Handler = Callable[[T | None, T | None], Sequence[Tell]]
 """Maps a change (old, new) to the messages to send. It must be fast and have no side effects."""
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""A function that maps a change (old, new) to the keys to send to one actor. If there are no keys, it should
-return a falsy value, which is faster than an empty iterator.
+"""Maps an object change (old, new) to the work queue keys to send to one actor. If there are no keys, return
+an empty tuple or list, which is faster to check than an empty iterator.
 """
 
 Missed = Callable[[T | None, T | None], str]

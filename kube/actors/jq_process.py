@@ -30,8 +30,8 @@ for line in sys.stdin:
     print(json.dumps(compiled(program).input_text(given).first()), flush=True)
     end_after(0)
 """
-"""The subprocess's source code. It sets an alarm, so that an endless expression can't keep it running after
-the parent process is killed.
+"""The Python source of the jq subprocess. Each evaluation is limited by SIGALRM, so that an infinite loop
+ends even if the parent process has been killed.
 """
 _INTERPRETER_OPTIONS: Final = ("-P", "-X", "utf8")
 """Interpreter options: don't import modules from the working directory, and use UTF-8 for I/O."""

@@ -20,7 +20,7 @@ NAME: Final = "volume-reclaimer"
 
 
 class VolumeReclaimer(Actor[Any]):
-    mailbox = MailboxSpec(capacity=64)  # limits the backlog that builds up while a directory is being removed
+    mailbox = MailboxSpec(capacity=64)  # limits how many changes queue up during a directory removal
 
     def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:
         self._client = TypedClient(transport)

@@ -42,7 +42,7 @@ def _collect_changed_field_paths(
             continue
         form = before.__class__
         if not before or not after or after.__class__ is not form or node is None:
-            return False  # a zero value may mean that the field was added or removed
+            return False  # an empty value may mean an unset field, so this may be an addition or removal
         if is_whole or form in _SCALARS:
             found.append((*path, element))
         elif form.__class__ is _STRUCT_METACLASS:

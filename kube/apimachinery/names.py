@@ -38,7 +38,7 @@ _HTTP_PATH: Final = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 
 _LABEL_RE: Final = re.compile(_LABEL)
 SUBDOMAIN_RE: Final = re.compile(_SUBDOMAIN)
-"""For callers that need no error messages. The pattern does not check the length."""
+"""Matches a DNS subdomain of any length. Use it where no error message is needed."""
 _UNDERSCORE_SUBDOMAIN_RE: Final = re.compile(_UNDERSCORE_SUBDOMAIN)
 _WILDCARD_RE: Final = re.compile(r"\*\." + _SUBDOMAIN)
 _DNS1035_RE: Final = re.compile(_DNS1035)

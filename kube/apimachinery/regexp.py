@@ -27,14 +27,14 @@ _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
 because RE2 fills any spare memory with its state cache.
 """
 _MAX_LENGTH: Final = 250_000
-"""The largest pattern that is passed to RE2, measured as its length plus its repeat counts. The limit is
-needed because RE2 expands repetitions before it checks its own memory limit.
+"""The size limit for patterns passed to RE2. A pattern's size is its length plus its repeat counts, such as
+the 9 in `a{9}`. RE2's own memory limit is not enough, because RE2 checks it only after expanding repetitions.
 """
 _REPEAT_COUNT_RE: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED_GROUP_MESSAGE: Final = "missing closing )"
 _MAX_OPTIONAL_REPETITIONS: Final = 2_000
-"""The limit on optional repetitions in a pattern: `?` counts as 1 and `{0,9}` as 9. Above it, the pattern is
-rewritten, because RE2 would take quadratic time to compile it.
+"""A pattern with more optional repetitions than this is rewritten, because RE2 would take quadratic time to
+compile it. `?` counts as 1 and `{0,9}` as 9.
 """
 _OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
@@ -129,8 +129,10 @@ def _compile_char_class(pattern: str) -> Any:
 
 
 def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
-    """Raises RegexpError if the pattern has invalid syntax. To avoid an expensive compilation, RE2 is given
-    the pattern with an unclosed parenthesis, so that it fails right after parsing.
+    """Raises RegexpError if the pattern has invalid syntax.
+
+    An unclosed parenthesis is added on purpose. It makes RE2 stop after parsing, before the expensive
+    compilation.
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)

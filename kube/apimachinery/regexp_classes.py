@@ -39,8 +39,8 @@ _TOKEN: Final = re.compile(
 _UNICODE_CLASS_OR_ESCAPE_RE: Final = re.compile(rf"(?P<named>{_UNICODE_CLASS_PATTERN})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches the regex tokens that may treat some non-ASCII characters differently from others. The only other
-such case is case folding to ASCII (``_FOLD_TO_ASCII``).
+"""Matches regex tokens that can tell non-ASCII characters apart, such as a Unicode class. Case-insensitive
+ASCII letters can too, and ``_FOLD_TO_ASCII`` covers them.
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 
@@ -96,8 +96,8 @@ class UnicodeClassPartition:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
     def format_character_class(self, bounds: _Bounds) -> str:
-        """Returns a character class for the code point ranges ``bounds``, using one representative character
-        per group.
+        """Returns a regex character class for the code point ranges ``bounds``. Characters that the pattern
+        treats alike are represented by just one of them.
         """
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))

@@ -80,7 +80,9 @@ def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
 
 
 def _enforce_compiled_size_limit(program: Program) -> None:
-    """Raises PatternTooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a search."""
+    """Raises PatternTooLargeError if the program exceeds Go's size or nesting limit. These limits also bound
+    the work of a search.
+    """
     size, times = 0, [1]
     for step in program:
         if isinstance(step, _RepetitionInstruction):

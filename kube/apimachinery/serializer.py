@@ -124,13 +124,11 @@ def decode(kind: type[T], data: bytes) -> T:
 def decode_strict(
     kind: type[T], data: bytes, mode: str = STRICT, *, encoded: bool = False, converts: bool = False
 ) -> DecodeResult[T]:
-    """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. Raises
-    DecodeError.
+    """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. The caller
+    turns them into warnings (Warn mode) or an error (Strict mode). Raises DecodeError.
 
-    ``encoded`` skips the check for duplicates, for data that this process encoded. ``converts`` accepts
-    floats such as 1.0 in integer fields.
-
-    The caller turns the reported fields into warnings in Warn mode, or into an error in Strict mode.
+    Set ``encoded`` if this process encoded the data, to skip the check for duplicates. Set ``converts`` to
+    accept floats such as 1.0 in integer fields.
     """
     try:
         found: T = _DECODERS[kind].decode(data)

@@ -201,8 +201,10 @@ def to_seconds(moment: Time | MicroTime) -> float:
 
 
 def elapsed_seconds(since: float, now: float) -> float:
-    """Returns the seconds between two Unix timestamps. Returns infinity if ``since`` is over ten minutes in
-    the future, so that timeouts still expire after the clock was set back.
+    """Returns the seconds between two Unix timestamps.
+
+    If ``since`` is over ten minutes in the future, the clock was probably set back. The result is then
+    infinity, so that timeouts still expire.
     """
     return inf if since > now + _MAX_CLOCK_SKEW else now - since
 

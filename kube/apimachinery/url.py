@@ -20,7 +20,7 @@ _HOST: Final = re.compile(rf"""[^{_UNRESERVED_CHARS}!"$&'()*+,:;<=>\[\]]""")
 """Matches the characters that must be escaped in a URL's host."""
 
 _KEPT_AS_WRITTEN_RE: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
-"""Characters that stay escaped or unescaped in a path or fragment, exactly as they were written."""
+"""Matches characters that may appear unescaped in a URL's path or fragment without causing it to be re-escaped."""
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f]")
 _SCHEME: Final = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*)?:")
@@ -201,8 +201,8 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescape_host(text: str, in_zone: bool = False) -> str:
-    """Decodes the percent escapes in a host. Only non-ASCII bytes may be escaped, except in an IPv6 zone
-    (``in_zone``), which also allows escaped host characters.
+    """Decodes the percent escapes in a host. Raises UrlError for an escaped ASCII character other than `%`.
+    In an IPv6 zone (``in_zone``), spaces and valid host characters may be escaped too.
     """
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]

@@ -76,8 +76,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps each hook to other upstream hooks whose work it also does. These get health checks too, because
-monitoring tools query them by name.
+"""Maps a hook to the other upstream hooks that it replaces. Each replaced name gets a health check too,
+because monitoring tools query checks by name.
 """
 
 
@@ -139,8 +139,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` and returns whether it succeeded. It gives up after ``refusals`` failures, not
-        counting those caused by a store outage.
+        """Retries ``work`` and returns whether it succeeded. ``refusals`` is the number of failures after
+        which it gives up. Failures during a store outage don't count.
         """
         attempt = 0
         while True:

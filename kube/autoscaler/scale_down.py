@@ -82,8 +82,8 @@ class ScaleDownPlanner:
         self._budgets = budgets
         self._threshold = threshold
         self.unneeded: dict[str, float] = {}
-        """Maps each unneeded node to the time when it became unneeded. The other nodes have room for the pods
-        of all of them.
+        """Maps each unneeded node to the time when it became unneeded. All these nodes can be removed
+        together, because their pods fit on the remaining nodes.
         """
         self.unremovable: dict[str, tuple[str, float]] = {}
         """Maps each underutilized node that cannot be removed to the reason and the time of the next check."""

@@ -65,7 +65,9 @@ class Snapshot:
                 await self._rest()
 
     def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
-        """Updates a pod in the cache. A pod that has preempted others is counted on its nominated node."""
+        """Updates a pod in the cache. A pod that is waiting for preemption counts as running on its
+        nominatedNodeName.
+        """
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
         if new is not None and node and not is_pod_terminal(new) and not is_expendable_pod(new):
             self._cache.put_pod(_with_node_name(new, node))

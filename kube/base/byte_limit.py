@@ -8,8 +8,8 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""Bytes are counted only for items added while the queue is longer than this. That costs nothing for a reader
-that keeps up, and lets a watch's initial events be of any size.
+"""Items that are added to a queue of at most this length don't count towards the byte limit. A reader that
+keeps up thus causes no measuring, and a watch's initial events can be of any size.
 """
 
 

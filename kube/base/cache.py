@@ -27,8 +27,8 @@ _ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResult
 
 
 def _get_serialized_field_names(part: object) -> object:
-    """Returns a Struct class's field names, so that ``estimate_size_bytes`` counts them. A CRD can make them
-    arbitrarily long.
+    """Returns a Struct class's field names, so that they count towards a cache entry's size. Names that come
+    from a CRD can be arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 

@@ -40,8 +40,8 @@ CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
 
 
 MAX_DEPTH: Final = 16
-"""The maximum length of a chain of causes. Beyond it, a new cause is attached directly to the root. This
-keeps an endless reconcile loop from holding its whole history in memory.
+"""The maximum length of a chain of causes (parent links). A cause that would exceed it gets the chain's root
+as its parent, so that an endless reconcile loop does not keep its whole history in memory.
 """
 
 

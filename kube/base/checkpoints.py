@@ -31,12 +31,12 @@ QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 
 
 async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
-    """Yields to other tasks if the queue has used up its time slice for this event loop iteration. Otherwise
-    returns immediately.
+    """Yields to other tasks if the work queue has used up its time slice for this event loop iteration.
+    Otherwise returns immediately.
 
     ``queue`` defaults to the one that the task used last. ``cost`` estimates the next unit of work, in
-    microseconds. A slice is used up when either the elapsed time or the sum of these estimates exceeds it.
-    The estimates are needed because simulated time does not advance during an iteration.
+    microseconds. Both the elapsed time and the sum of these estimates can use up a slice. The estimates are
+    needed because simulated time does not advance during an iteration.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -72,13 +72,13 @@ class _EventLoopTimeSlice:
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The most recently woken task, which may pass further checkpoints ahead of the waiting tasks. None
-        if many are waiting.
+        """The task that was woken last. It need not wait in line again until the time slice is used up. None
+        if many tasks are waiting.
         """
 
     def renew(self) -> None:
-        """Starts a new time slice and wakes waiting tasks, about twice as many as ran in the last slice. A
-        woken task that finds the slice used up keeps its place in the queue.
+        """Starts a new time slice, and wakes about twice as many waiting tasks as ran in the previous slice.
+        If the slice is used up before a woken task runs, that task keeps its place in line.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
             if not woken.done():
@@ -97,8 +97,8 @@ class CheckpointScheduler:
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The time slice of each queue in use. They are renewed in every event loop iteration until this dict
-        is empty.
+        """The current time slice of each work queue. Each event loop iteration renews the slices that have
+        waiting tasks, and drops the others.
         """
         self._context = Context()
 

@@ -233,8 +233,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # These clocks need a system call per reading, so read the event loop's time instead. It misses
-            # the time that tests skip, which `record_jump` adds.
+            # Read the event loop's time, because these two clocks need a system call per reading. When a test
+            # advances the clock, the loop's time does not jump, so `record_jump` adds the difference.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()

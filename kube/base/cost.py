@@ -76,8 +76,8 @@ def charge_loop_work_budget(units: int) -> None:
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module. If it is not loaded yet and this runs on the event loop, raises
-    TooSlowForLoopError, so that ``offload`` reruns the computation in a thread.
+    """Imports a large module without blocking the event loop. On the loop, a first import raises
+    TooSlowForLoopError, which makes ``offload`` rerun the calling computation in a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

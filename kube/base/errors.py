@@ -4,8 +4,8 @@ from typing import Any
 
 
 class PicklableError(Exception):
-    """An exception that survives ``pickle`` and ``copy``, which would otherwise call its constructor with
-    ``args``. A process pool needs this to return the error.
+    """An exception with a custom constructor that can still be pickled and copied, as a process pool
+    requires. Python's default would call the constructor with ``args``, which may not match its parameters.
     """
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -23,7 +23,9 @@ _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResortLogHandler(logging.Handler):
-    """If the application has not configured logging, prints the records that concern user code and drops all others."""
+    """A fallback for applications that have not configured logging. It prints records about user code and
+    drops all others.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)

@@ -1,11 +1,11 @@
 """Lazily imported modules and lazily created objects.
 
-An import should be lazy (here or inside a function) only if it needs an optional dependency, is
-platform-specific, or is one of these, which a default cluster does not need at its start:
+Make an import lazy (here or inside a function) only if it is optional, platform-specific, or in the following
+list. A default cluster starts without these:
 
 - the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
 - the scheduler and NumPy, for a cluster that has no scheduler
-- what a setting turns on: data directory, configuration files, audit, tracing, programs, feature gates, test bench
+- opt-in features: data directory, configuration files, audit, tracing, programs, feature gates, test bench
 - real nodes and their network
 - custom resources, extension servers, OpenAPI
 - logs, commands, ports and statistics of pods

@@ -126,8 +126,8 @@ async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None)
 
 @asynccontextmanager
 async def loop_lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
-    """Like `asyncio.timeout`, but it also waits for several event loop iterations, so that a lagging loop
-    cannot cause it to expire before the block has had a chance to run.
+    """Like `asyncio.timeout`, but it expires only after several event loop iterations have passed as well. On
+    a lagging loop, a plain timeout could expire before the block has had a chance to run.
     """
     async with asyncio.timeout(None) as limit:
         timer = _LoopLagTolerantTimer(seconds, lambda: limit.reschedule(0))

@@ -13,7 +13,7 @@ from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 
 _COMPACT_THRESHOLD: Final = 64
-"""The heap is compacted when cancelled timers exceed both this number and half of its entries."""
+"""Cancelled timers are removed from the heap once there are more than this many and they fill over half of it."""
 
 
 class Timer:
@@ -109,8 +109,8 @@ class TimerScheduler:
         self._sleeper = None
 
     def _fire_due_timers(self, now: float, fence: int) -> None:
-        """Runs the callbacks that are due, except for timers added by these callbacks. Such timers have a
-        sequence number of at least `fence`.
+        """Runs the due timers whose sequence number is below `fence`. Timers that these callbacks add
+        therefore wait for the next call.
         """
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)

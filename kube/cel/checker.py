@@ -144,8 +144,8 @@ class Checker:
             if overload.member != member:
                 continue
             if _are_obviously_incompatible(given, overload.arguments):
-                # Error messages show numbered type variables, so a skipped overload must use up its numbers
-                # too.
+                # Advance the type variable counter as if this overload had been tried, because the variables'
+                # numbers appear in error messages.
                 self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)
@@ -181,7 +181,9 @@ class Checker:
         return result
 
     def join_types(self, previous: Type | None, current: Type) -> Type:
-        """Returns the common type of an element and the preceding elements."""
+        """Returns the common type of a list or map literal's elements. `previous` is the type of the elements
+        so far, and `current` is the type of the next one.
+        """
         if previous is None:
             return current
         if self.is_assignable(previous, current):

@@ -247,8 +247,8 @@ def _child_type(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # Schemas list a field that is named after a reserved word twice, as `namespace` and `__namespace__`. Only
-    # the escaped name gets a size limit.
+    # A field that is named after a reserved word has two names, such as `namespace` and `__namespace__`.
+    # Return None for the unescaped name, so that only the escaped one has a size limit.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -131,8 +131,9 @@ def import_(file: Path, name: str, folder: Path) -> None:
 
 @contextmanager
 def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
-    """Yields the file, or a temporary copy of piped input, because an archive's index is at its end. The copy
-    goes in ``folder``, since /tmp may be in memory. Raises CommandError.
+    """Yields the file, or a temporary copy if the input is a pipe. Reading an archive requires seeking,
+    because its index is at the end. The copy goes in ``folder``, since /tmp may be in memory. Raises
+    CommandError.
     """
     if str(file) != "-" and file.is_file():
         yield file
@@ -185,7 +186,7 @@ def _load_credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...
     try:
         return (*query_credential_helper(helper, server), *written) if helper else written
     except KeyringError as error:
-        warn([f"{authfile}: {error}"])  # the image may need no credentials
+        warn([f"{authfile}: {error}"])  # only warn, because the pull may work without credentials
         return written
 
 

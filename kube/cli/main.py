@@ -128,7 +128,7 @@ def kube() -> None:
 
 def main() -> None:
     """The console script. A user error prints one line and exits with code 1 or 2, without a traceback."""
-    if sys.stdout is None:  # stdout was closed; keep the next opened file from getting descriptor 1
+    if sys.stdout is None:  # stdout is closed, so occupy descriptor 1 before another file gets it
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # it stays open
     try:
         kube.main(prog_name="kube", standalone_mode=False)

@@ -52,8 +52,8 @@ def _default_running_cluster_name() -> str:
 
 
 def _kubeconfig_from_environment() -> Path | None:
-    """If $KUBECONFIG points to a ``kube up`` cluster, returns the path of that cluster's own kubeconfig
-    file.
+    """Returns the kubeconfig file that ``kube up`` wrote for the cluster that $KUBECONFIG selects. Returns
+    None if $KUBECONFIG selects no ``kube up`` cluster.
     """
     if not os.environ.get("KUBECONFIG"):
         return None
@@ -67,7 +67,8 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # An unnamed cluster is missing from the list above, so recognize it by the context in its kubeconfig.
+    # ``kube list`` omits clusters that have no name. Recognize such a cluster by its kubeconfig's context
+    # name.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

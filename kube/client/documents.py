@@ -23,7 +23,7 @@ _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 """This decoder only finds where a value ends, so it leaves numbers unparsed."""
 _MAX_REPORTED_ERRORS: Final = 20
-"""Limits the reported errors, because each one takes a pass over the whole input."""
+"""The maximum number of errors to report. Each reported error costs a pass over the whole input."""
 _MAX_JSON_TO_YAML_RATIO: Final = 8
 """The maximum ratio of JSON size to YAML size, which limits the expansion of YAML aliases across all
 documents of an input.
@@ -113,7 +113,7 @@ def _scan_json_values(
     if any. The first value must be an object. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    # Slice the text, because JSONDecodeError scans everything before the error to count lines.
+    # Parse a slice, because creating a JSONDecodeError scans all text before the error to count its lines.
     part = text[start:end]
     position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):

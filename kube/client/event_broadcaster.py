@@ -42,9 +42,8 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Events are written concurrently only once this many have been written with no new event arriving. While
-events keep arriving, they are written one at a time, as in client-go, so that they don't slow down pod
-starts.
+"""Writing becomes concurrent after this many writes in a row during which no new event arrived. Until then,
+events are written one at a time, as in client-go, so that they don't slow down pod starts.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -116,8 +115,8 @@ class EventBroadcaster:
         concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writers that are waiting for their share of event loop time. More writers would have
-        to wait too.
+        """The number of writer tasks that are yielding to other tasks. If all writers are yielding, a lack of
+        progress is not treated as a stall.
         """
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
@@ -166,7 +165,8 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # A new event postpones concurrent writing, unless the queue is half full and could overflow.
+        # Reset the counter, which keeps writes sequential while events keep arriving. Skip that if the queue
+        # is half full, because it could overflow.
         if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
@@ -215,8 +215,7 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    # Let other tasks run. Events share the pods' budget of event loop time, and so wait
-                    # behind pod work.
+                    # Let other tasks run. Using the "pods" queue makes event writes wait behind work on pods.
                     await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
@@ -310,7 +309,8 @@ class EventBroadcaster:
             try:
                 await self._send_event_write(write)
             except ConnectionFailedError as error:
-                # The create may have succeeded, unless the connection was refused.
+                # Unless the connection was refused, the event may have been created, so the retry must patch
+                # it.
                 write.is_new = write.is_new and error.refused
                 raise
             except ApiError as error:

@@ -59,7 +59,8 @@ class CopyingTransport:
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         self._calls += 1
-        # Occasionally let other tasks run. Do so after the call, so that requests keep their order.
+        # Yield to other tasks every few calls. Yield only after sending the request, so that requests keep
+        # their order.
         must_yield = not self._calls % _CALLS_PER_YIELD
         try:
             response = await self._inner.call(_copy_request(request))

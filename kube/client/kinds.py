@@ -35,8 +35,8 @@ def get_api_version_and_kind(kind: type[Any]) -> tuple[str, str]:
 
 
 def _type_meta_defaults(kind: type[Any]) -> Iterator[tuple[str, Any]]:
-    """Yields the defaults of ``api_version`` and ``kind``. This avoids ``msgspec.structs.fields``, which
-    takes 0.2 ms per kind to resolve all annotations.
+    """Yields the default values of a Struct's ``api_version`` and ``kind`` fields. ``msgspec.structs.fields``
+    would be slower, because it takes 0.2 ms per kind to resolve all annotations.
     """
     names = getattr(kind, "__struct_fields__", ())
     defaults = getattr(kind, "__struct_defaults__", ())

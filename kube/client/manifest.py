@@ -20,7 +20,9 @@ from kube.client.documents import DocumentError, parse_manifest_documents
 from kube.client.mistakes import find_error_path
 
 _MAX_LIST_DEPTH: Final = 10
-"""The maximum nesting depth of lists. Each level copies the JSON that it contains."""
+"""How deeply ``List`` objects may be nested in a manifest. The depth is limited because decoding each level
+copies its JSON.
+"""
 
 
 class _RawList(msgspec.Struct, frozen=True):

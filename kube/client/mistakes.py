@@ -29,11 +29,11 @@ _UNKNOWN_FIELD_PATTERN: Final = re.compile(r'unknown field "(.*?)"')
 _PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
-    # These arguments are converted, because existing programs may pass other types.
+    # Wrong types are converted for these arguments, so that existing programs that pass them keep working.
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    # In patch(obj, model), the patch arrives as `name`, the second positional argument.
+    # In a call such as patch(obj, model), the second positional parameter, `name`, receives the patch.
     "name": models.to_manifest,
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
@@ -80,8 +80,8 @@ def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> I
 
 
 def add_status_subresource_hint(error: ApiError, resource: Resource, subresource: str) -> None:
-    """Adds a hint to a 404, which the server returns both for a missing object and for a CRD without the
-    status subresource.
+    """Adds a hint to a 404 from a custom resource's status subresource. The 404 can mean that the object is
+    missing, or that its CRD does not enable that subresource.
     """
     if subresource == "status" and resource.is_custom:
         error.add_note(

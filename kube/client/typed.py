@@ -1,5 +1,5 @@
-"""``TypedClient``, which has a method for each API verb. It awaits nothing but its transport, so reconcilers
-can use it.
+"""``TypedClient``, which has a method for each API verb. Reconcilers can use it, because it does no I/O or
+waiting except through its transport.
 
 ``kube.sdk.client`` adds watches and waits, which need an event loop.
 """
@@ -72,7 +72,7 @@ def _format_selector(name: str, given: object, example: str) -> str:
         raise TypeError(f'{name} is a dict of strings, or a string as in "{example}", not {given!r}')
     if name == "field_selector":
         return ",".join(fields.equality_selector(key, value) for key, value in given.items())
-    # A comma would split the selector into two requirements.
+    # Reject commas, which the server would read as the start of another label requirement.
     if any("," in f"{key}{value}" for key, value in given.items()):
         raise ValueError(
             f'a label cannot contain a comma: select several values with "app in (a, b)", not {given!r}'

@@ -140,8 +140,8 @@ async def watch_until_predicate_holds(
     names: Iterable[tuple[str, str]],
     holds: Callable[[Any], bool] = lambda _: True,
 ) -> None:
-    """Waits until ``holds`` has been true for each object, given as (namespace, name). Raises ApiError.
-    Errors are retried only after the server has accepted the first watch.
+    """Waits until the predicate ``holds`` has been true at least once for each (namespace, name) in
+    ``names``. Raises ApiError. Errors are retried only after the server has accepted the first watch.
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))

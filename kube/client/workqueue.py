@@ -19,8 +19,9 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _TIMER_TOLERANCE_SECONDS: Final = 1e-6
-"""A delayed item counts as due this many seconds early, because rounding can make its timer fire early. With
-a simulated clock, that timer would otherwise be restarted forever. Every delay is at least twice this long.
+"""A delayed item counts as due this many seconds early, because rounding can make its timer fire too soon.
+Without this tolerance, the timer would be restarted forever on a simulated clock. Shorter delays are raised
+to twice this value.
 """
 
 

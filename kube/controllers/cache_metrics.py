@@ -84,8 +84,8 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. The label ``state`` says whether to count those that are
-    attached (actual state) or those that should be (desired state).
+    """Counts VolumeAttachments per volume plugin. ``state`` selects which ones: actual_state_of_world counts
+    the attached ones, and desired_state_of_world those that are not being deleted.
     """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"

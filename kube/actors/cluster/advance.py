@@ -20,8 +20,8 @@ from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClo
 from kube.base.offload import has_pending_thread_calls
 
 IDLE_ITERATIONS: Final = 12
-"""The cluster counts as idle after this many event loop iterations without a request from a component. If the
-cluster is in fact still busy, its work just finishes later in cluster time, as on a slow machine.
+"""The cluster counts as idle after this many event loop iterations without an API request from a component.
+Jumping too early is harmless: unfinished work just appears to take longer, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
 """The number of idle event loop iterations to wait for before the first clock jump and after the last one. It
@@ -55,8 +55,8 @@ def require_clock_jump_support(
 async def advance_clock(
     clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``. ``guard`` returns the clock that most timers use, and raises
-    RuntimeError if the cluster is not running.
+    """Implements ``Cluster.advance``. ``guard()`` returns the clock on which most timers run. Calling it
+    raises RuntimeError if the cluster is not running.
     """
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
@@ -70,7 +70,8 @@ async def advance_clock(
                 # Let the cluster process recent writes first, because they may set timers that the jump must
                 # include.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # Measure with the clock that most timers use, which skips time in which the host was stalled.
+                # Compute the end time on the timers' own clock, which does not count periods when the host
+                # was stalled.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS

@@ -56,8 +56,8 @@ class ClusterApiServer:
     signing_key: SigningKey
     """The key that signs service account tokens."""
     stored_keys: Callable[[], Mapping[bytes, bytes]]
-    """Returns the CAs and the token signing key as store entries, so that credentials remain valid in a copy
-    of the cluster.
+    """Returns the CAs and the token signing key as key-value pairs for a snapshot, so that credentials remain
+    valid in a cluster started from that snapshot.
     """
     _administrator: AutoRenewingKeyPair
 
@@ -180,8 +180,8 @@ class ClusterApiServer:
         )
 
     def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
-        # Typed as Any, because the annotations still allow file paths, although the files have been parsed by
-        # now.
+        # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
+        # the parsed values.
         config: Any = self._config
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(

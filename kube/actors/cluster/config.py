@@ -70,9 +70,7 @@ _FILE_ARGUMENTS: Final = (
 )
 
 _LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": identity_converter}
-"""Converters for the ``Cluster`` arguments that, for backward compatibility, accept other types than their
-annotation allows.
-"""
+"""Converters for the ``Cluster`` arguments whose type check is relaxed for backward compatibility."""
 
 
 def _default_image_dir() -> str:
@@ -100,8 +98,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     snapshot: Snapshot | File | None = None
     """A snapshot to start from: the result of ``Cluster.snapshot``, a snapshot file, or a dump of a real
-    cluster. The new cluster runs in memory. Its nodes are those of the snapshot, plus any others in
-    ``nodes``.
+    cluster. The new cluster runs in memory. It has the snapshot's nodes, and ``nodes`` can add more.
     """
     manifests: Any = None
     """Manifests to apply during startup, in any form that ``Client.apply`` accepts."""
@@ -119,8 +116,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     scheduler_config: Path | str | Mapping[str, Any] | None = None
     """A KubeSchedulerConfiguration: profiles, extenders, back-off. A file, or the same fields as Python values."""
     scheduler_plugins: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
-    """Custom scheduler plugins by name: classes, or factories that take the plugin's arguments and a handle.
-    ``scheduler_config`` enables them; without it, they are all enabled.
+    """Custom scheduler plugins by name. Each is a class or factory that takes the plugin's arguments and a
+    framework handle. If ``scheduler_config`` is set, it chooses the plugins to enable. Otherwise all are
+    enabled.
     """
     tokens: Mapping[str, UserInfo] | File = field(default_factory=dict)
     """The accepted bearer tokens with their users, or a token file."""
@@ -147,9 +145,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     node_monitor_grace_period: float = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
-    """Seconds between the deletion of a namespace and the deletion of its content. The delay lets ``kubectl
-    delete -f`` find the objects in a file that also contains their namespace. The default is 5, or 0 without
-    ``listen``.
+    """Seconds between the deletion of a namespace and the deletion of its content. Without a delay, ``kubectl
+    delete -f`` on a file with a namespace and its objects could find the objects already gone. The default is
+    5, or 0 without ``listen``.
     """
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
@@ -231,8 +229,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     simulation: ClusterScript | Configuration | None = None
     """A script that defines the behavior of simulated nodes and pods."""
     node_groups: Sequence[NodeGroup] = ()
-    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. If
-    a node name is used twice, the node from ``nodes`` or the snapshot wins over the group's node.
+    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. A
+    group's node is skipped if ``nodes`` or the snapshot already has a node with that name.
     """
     tracing: TracingOptions | Configuration | None = None
     """Configures OpenTelemetry tracing. A string such as ``http://localhost:4318`` is an OTLP endpoint, which
@@ -341,7 +339,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         if len({each.version for each in ranges}) < len(ranges):
             raise ValueError("the service cluster IP range can have only one network of each IP family")
         is_simulated = self.runtimes() == {RUNTIMES[0]}
-        least = 8 if is_simulated else 16  # real nodes need the tenth address for the DNS Service
+        least = 8 if is_simulated else 16  # with real nodes, the DNS Service takes the range's tenth IP
         if any(each.num_addresses < least for each in ranges):
             raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
         if self.is_store_shared or self.data_dir is not None:
@@ -543,7 +541,7 @@ def _is_address(given: object) -> bool:
 def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
     """Returns the default configuration of a numbered node: ``node-0`` at 10.0.0.11 and so on.
 
-    The Lease duration is four fifths of the grace period, matching upstream's 40 s and 50 s.
+    The node's Lease lasts 80% of ``grace_period``, up to 40 s. The ratio is that of upstream's defaults.
     """
     high, low = divmod(number + 10, 250)
     return KubeletConfig(

@@ -94,8 +94,9 @@ class ClusterNodes:
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of the Nodes restored from a snapshot, by node name. Failure injection selects nodes by
-        label, and a kubelet configuration built from a dump has no labels.
+        """The labels of the Nodes restored from a snapshot, by node name. They are used to select nodes for
+        injected failures, because kubelet configurations built from a cluster dump lack the Nodes' custom
+        labels.
         """
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
@@ -194,8 +195,8 @@ class ClusterNodes:
         return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
 
     async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
-        """Prepares nodes restored from a snapshot so that they start with the containers of their pods
-        already running.
+        """Prepares the nodes restored from a snapshot, so that their pods' containers are already running
+        when the kubelets start.
         """
         self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
         if self._config.script is not None and self._config.script.failures:

@@ -17,8 +17,8 @@ from kube.base.tasks import TaskOwner, wait_for_task
 STARTUP_TIMEOUT_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
-"""The seconds between checks of a startup step. The step counts as blocked if the same API request is stuck
-in two checks in a row, because it is rejected or its webhook is overdue.
+"""The seconds between checks of a startup step. A step counts as blocked if two checks in a row find the same
+API request being rejected or waiting for an overdue webhook.
 """
 TIMEOUT_SECONDS: Final = 20.0
 """The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""
@@ -46,9 +46,9 @@ class StartupTaskRunner:
     ) -> None:
         """Begins a startup step.
 
-        ``subject`` is the start of the warning if the step is delayed: "the store was" (not ready).
-        ``concerns`` selects the API requests that the step depends on. ``state`` returns what the step is
-        still waiting for.
+        If the step is delayed, the warning begins with ``subject`` (such as "the store was"), followed by
+        "not ready". ``concerns`` selects the API requests that the step depends on. ``state`` returns what
+        the step is still waiting for.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 

@@ -138,8 +138,8 @@ class LoadBalancers(Controller):
         raise NotYetError(f"{problem}; give the Service another port, or use kube up --publish")
 
     def _candidate_addresses(self, key: str, service: Service, network: IPv4Network) -> Iterator[str]:
-        """Yields the Service's current address, then free addresses. The order depends only on the Service's
-        name, so a Service gets the same address in every run.
+        """Yields the Service's current address, then the free addresses. The search starts at a hash of the
+        Service's key, so a Service gets the same address in every run if that address is free.
         """
         for own in (self._addresses.get(key, ""), *_ingress_ips(service)):
             if is_canonical_ipv4(own) and ip_address(own) in network:

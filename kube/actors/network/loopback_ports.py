@@ -79,8 +79,8 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodeNetworkAccess:
-    """Opens sockets inside the network that nodes with real containers share. ``running`` returns the running
-    nodes, and sockets are opened on the first of them.
+    """Opens sockets inside the network shared by the nodes that run real containers. Each socket is opened on
+    the first node that ``running()`` returns.
     """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:

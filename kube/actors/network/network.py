@@ -1,8 +1,8 @@
 """The network of this process's real nodes, which connects their pods to the API server, cluster DNS and pods
 on other hosts.
 
-The kube-actors process has the same node network address on every host. The ``kubernetes`` and ``kube-dns``
-Services therefore send each pod to the process on its own host.
+Inside this network, the kube-actors process has the same IP address on every host. A pod that connects to the
+``kubernetes`` or ``kube-dns`` Service therefore reaches the process on its own host.
 """
 
 import asyncio

@@ -70,8 +70,8 @@ start at this value.
 """
 _HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES_DIR_NAME: Final = "persistent_volumes"
-"""The name of the directory for PersistentVolume data. The underscore keeps it from colliding with the node
-directories next to it.
+"""The name of the directory for PersistentVolume data. It can't collide with a node's directory, because node
+names can't contain an underscore.
 """
 
 

@@ -144,8 +144,7 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Keep only allocatable values that differ from the capacity. An omitted value follows later changes to
-    # the capacity.
+    # Omit allocatable values that equal the capacity, so that they change along with the capacity later.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,

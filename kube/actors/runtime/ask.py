@@ -45,8 +45,8 @@ class Reply(Generic[R]):
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """If the caller of `ask` is an actor, the reply that the caller itself still owes; otherwise None.
-        Following these links detects actors that wait for each other in a cycle.
+        """The pending reply of the actor that sent this ask, or None if the sender is not an actor. These
+        links form a chain of waiting actors, which is used to detect deadlocks.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None

@@ -74,8 +74,8 @@ class ActorCell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """The future on which `start` waits for the actor to run, or None. While it exists, a failure is
-        raised from `start` instead of being reported to the supervisor.
+        """The future that `start` awaits until the actor is running, or None. If the actor fails during that
+        wait, `start` raises the error and the supervisor is not notified.
         """
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)

@@ -69,8 +69,8 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """The mailbox's capacity. `_limit` has the same value, but drops to 0 while the mailbox is closed or
-        has overflowed, so that `put` needs only one comparison.
+        """The mailbox's capacity. `_limit` is a copy that drops to 0 while the mailbox is closed or has
+        overflowed, so one length check in `put` covers those cases too.
         """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()

@@ -57,8 +57,8 @@ class ActorSystem:
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""
         self.hooks = TaskOwner("", on_error=lambda *_: None)
-        """Owns the tasks that run all actors' async hooks and handlers. It ignores their exceptions, because
-        each actor handles and cancels its own tasks.
+        """Owns the tasks that run all actors' async hooks and handlers. Exceptions are ignored here, because
+        each actor deals with the failure and cancellation of its own tasks.
         """
         self.left_over: list[str] = []
         """The names of tasks that ignored their cancellation. `stop` reports them."""

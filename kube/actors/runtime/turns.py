@@ -72,7 +72,7 @@ class MessageDispatcher:
         self._stopwatch = stopwatch
         self.causes: Sequence[Cause | None] = ()
         self._idle_reply: Reply[Any] | None = variables[HANDLING]
-        """The value to which the current-reply context variable is reset when the actor is not handling an `ask`."""
+        """The value to restore in the `HANDLING` context variable after an `ask` has been handled."""
         self._unanswered: dict[Reply[Any], None] = {}
         """The pending replies of async handlers and deferred asks."""
         self.running = False
@@ -192,7 +192,7 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # the task ran out of time before the next async handler
+        if self._waiting is not None:  # the task's time slice ended with another handler still to await
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)

@@ -51,7 +51,9 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 MIN_DECISION_MICROSECONDS: Final = 8
-"""Each scheduling decision counts as at least this many microseconds of the scheduler's time on the event loop."""
+"""The minimum cost, in microseconds, that one scheduling decision deducts from the scheduler's event loop
+time slice.
+"""
 EVENT_ACTIONS_BY_REASON: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -315,7 +317,7 @@ class SchedulerActor(Actor[Message]):
             ):
                 break
         else:
-            more = False  # scheduling resumes when a binding ends
+            more = False  # too many pods wait to be bound; resume when a binding finishes
         self._metrics.flush_observations()
         self._bindings.start()
         if more:

@@ -27,8 +27,8 @@ PROCESS_LEASE_PREFIXES: Final = (
     b"/registry/leases/kube-system/kube-controller-manager",
     b"/registry/leases/kube-system/kube-scheduler",
 )
-"""The key prefixes of the leases that the original cluster's processes hold. A snapshot omits these keys, or
-a cluster started from it would wait for the leases to expire.
+"""The key prefixes of the leases held by the original cluster's processes. Snapshots omit these keys, so that
+a restored cluster need not wait for the leases to expire.
 """
 _MAX_VALUE_BYTES: Final = 16 << 20
 _MAX_BYTES: Final = 12 << 30

@@ -145,8 +145,8 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: DumpInventory) -> None:
-    """Registers the resources that the dump's CRDs define. A CRD with a conversion webhook loses the webhook,
-    and its preferred served version becomes its storage version.
+    """Registers the resources that the dump's CRDs define. Conversion webhooks are removed. A CRD that had
+    one gets its highest-priority served version as its storage version.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
         crd, spec = found, found.spec

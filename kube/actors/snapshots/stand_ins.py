@@ -40,8 +40,8 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
-    """Adds placeholders for objects that pods need, if the dump has no object of that kind at all. Otherwise,
-    the missing object was presumably missing in the real cluster too.
+    """Adds placeholders for objects that pods need but that the dump lacks. A kind is skipped if the dump has
+    any object of that kind, because then the missing object probably didn't exist in the real cluster either.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}

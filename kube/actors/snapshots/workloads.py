@@ -45,8 +45,8 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
 
 def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
     """Creates or updates each StatefulSet's ControllerRevision to match its pod template, so that the
-    controller does not replace the pods. This is needed because a dump may lack the revision, or defaults
-    that this server applies.
+    controller does not replace the pods. The revision may be missing from the dump, or may lack defaults that
+    this API server adds to the template.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each

@@ -18,8 +18,8 @@ from kube.base.cost import charge_loop_work_budget
 _ABSENT: Final = object()
 _JSON_CONTAINER_TYPES: Final = (dict, list)
 _OVERHEAD_BYTES_PER_DEFAULT: Final = 8
-"""The bytes added to each default value's size when checking the object size limit, so that many tiny
-defaults reach the limit sooner.
+"""The fixed number of bytes that each applied default counts toward the size limit, on top of its own size.
+This makes many tiny defaults reach the limit sooner.
 """
 
 

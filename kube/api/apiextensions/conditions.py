@@ -66,8 +66,8 @@ _RESERVED_CRD_NAMES: Final = (
     "apiservices.apiregistration.k8s.io",
     "customresourcedefinitions.apiextensions.k8s.io",
 )
-"""The built-in resources whose storage keys could collide with those of a CRD, because both begin with the
-API group.
+"""The built-in resources that are stored under their API group, as custom resources are. A CRD with one of
+these names would use the same storage keys.
 """
 
 _NAME_CONFLICT_REASONS: Final = (
@@ -114,8 +114,8 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group, whose accepted names are already taken. As upstream, this
-    includes the CRD itself, so a new short name can't equal its own singular name.
+    ``group`` holds all CRDs of the API group. Their accepted names count as taken. As upstream, the CRD
+    itself is among them, so it can't add a short name that equals its own singular name.
     """
     status = crd.status
     wanted, accepted = crd.spec.names, status.accepted_names

@@ -60,8 +60,8 @@ def _attribute_name(name: str, position: int) -> str:
 
 
 _STRUCT_CLASS_CACHE: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""The Struct class for each tuple of field names. Objects compare equal only if they have the same class, so
-a class stays cached as long as it has instances.
+"""The Struct class for each tuple of field names. An entry must live as long as its class has instances,
+because instances of a recreated class would not compare equal to the existing ones.
 """
 
 

@@ -19,8 +19,8 @@ from kube.apimachinery.meta.struct import NO_RAW
 _PLACEHOLDER_TYPE_META: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path of a value that lies inside kind, apiVersion or metadata, such as ``("metadata", "labels")``. None
-stands for a list item. Values elsewhere in the object have the empty path.
+"""The path from an object's root to a value in its kind, apiVersion or metadata, such as ``("metadata",
+"labels")``. None stands for a list item. For any other value, the tuple is empty.
 """
 
 

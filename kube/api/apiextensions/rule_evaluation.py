@@ -84,7 +84,7 @@ class _ValueWithOldValue:
     old: JsonTree
     around: _ValueWithOldValue | None
     schema: JSONSchemaProps | None
-    """The value's schema, or None if the value always counts as changed."""
+    """The value's schema. If it is None, ``is_unchanged`` treats the value as changed."""
 
     def is_unchanged(self) -> bool:
         """Returns whether the value is unchanged. If no old value corresponds to it, the nearest ancestor

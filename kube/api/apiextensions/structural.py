@@ -35,8 +35,8 @@ _FORBIDDEN_IN_COMBINATORS: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The schema attributes that may not be set inside allOf, anyOf, oneOf and not. Each key completes the error
-message "must be ...".
+"""The schema attributes that may not be set inside allOf, anyOf, oneOf and not. They are grouped by the word
+in their error message: "must be empty", "must be undefined" or "must be false".
 """
 
 _COST_PER_SCHEMA: Final = 150

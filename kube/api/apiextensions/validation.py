@@ -269,8 +269,8 @@ def _validate_object_value(
 def _validate_schema_combinators(
     value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors
 ) -> int:
-    """Checks allOf, anyOf, oneOf and not. Ratcheting does not apply inside them, because it would treat an
-    unchanged value as matching every subschema, even the one under ``not``.
+    """Checks the keywords ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Validation ratcheting is off inside
+    them, because an unchanged value would otherwise match every subschema, even the one under ``not``.
     """
 
     def validate_alternatives(alternatives: Iterable[StructuralSchema]) -> Iterator[tuple[int, SchemaErrors]]:

@@ -58,8 +58,7 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_fields_common_to_versions(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # Validate with a version that has the status subresource, if any does, because its schema rules are
-    # stricter.
+    # Prefer a version with the status subresource, because the schema rules for such a version are stricter.
     first = max(versions, key=_has_status_subresource, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:

@@ -83,8 +83,8 @@ _ALL_SOURCES: Final = tuple(name for name in v1.Volume.__struct_fields__ if name
 
 
 def default_volume(volume: v1.Volume) -> v1.Volume:
-    """Applies the defaults of the volume's source. It stops at the first source that is set, because a volume
-    with several sources fails validation anyway.
+    """Applies the defaults of the volume's source, such as ``configMap``. Only one source gets defaults,
+    because a volume with several sources fails validation anyway.
     """
     if volume.empty_dir is not None or volume.persistent_volume_claim is not None:
         return volume

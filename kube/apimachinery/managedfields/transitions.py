@@ -29,14 +29,16 @@ container ID.
 """
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
-"""Matches a ``_VARYING_STRING`` that is the value of a JSON field, but not one that is a list item."""
+"""Matches a JSON field value that differs between similar objects, such as an IP address. List items are not
+matched.
+"""
 
 _LIST_KEY_VALUE_SEPARATOR: Final = b'\\":\\"'
 _VARYING_KEY: Final = re.compile(re.escape(_LIST_KEY_VALUE_SEPARATOR) + _VARYING_STRING)
 """Matches a ``_VARYING_STRING`` in the key of a list item, as encoded in ``fieldsV1``."""
 
 _TIME_PLACEHOLDER: Final = time_from_unix_seconds(253_402_300_799)
-"""A placeholder for the time of the change."""
+"""Stands in for the time of the update in cached entries. The real time replaces it when an entry is used."""
 
 _MAX_STRINGS: Final = 100
 _MAX_BYTES: Final = 8 * 1024
@@ -55,8 +57,8 @@ class _ManagedFieldsEntryTemplate(NamedTuple):
     """The index of the old entry to take the timestamp from, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """A template for the entry's ``fieldsV1``: literal bytes, alternating with the indexes of per-object
-    values such as IP addresses. Empty if the entry has no such values.
+    """The entry's ``fieldsV1``, split into pieces. Bytes are literal text, and an int is a placeholder for a
+    per-object value such as an IP address. Empty if no placeholder is needed.
     """
 
 
@@ -69,10 +71,10 @@ class ManagedFieldsUpdateCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns the managedFields entries after an update. On a cache miss, they are computed by
-        ``find(time)``, which must depend only on this method's arguments.
+        """Returns the managedFields entries after an update. ``held`` has the entries before it.
 
-        ``change`` is the cache key for the update, so equal updates must have equal bytes.
+        ``change`` is the encoded update. It is part of the cache key, so equal updates must have equal bytes.
+        On a cache miss, ``find(time)`` computes the entries. It must depend only on this method's arguments.
         """
         identities = b"\0".join(
             [_managed_fields_entry_key(entry).encode() + bytes(entry.fields_v1) for entry in held]
@@ -81,7 +83,7 @@ class ManagedFieldsUpdateCache:
             return find(now)
         if (
             _LIST_KEY_VALUE_SEPARATOR in change
-        ):  # embedded JSON would be mistaken for a list item's key, so skip the cache
+        ):  # the cache cannot handle JSON inside a string, which looks like a list key in fieldsV1
             return find(now)
         # After the split, the odd indexes hold the values that differ between objects, such as IP addresses.
         pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]

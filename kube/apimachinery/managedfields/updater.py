@@ -45,10 +45,10 @@ class MissingVersionError(Exception):
 
 
 class RemovedVersionError(Exception):
-    """Raised if a manager's entry refers to a version that has been removed from the CRD.
+    """Raised if a managedFields entry refers to a version that has been removed from the CRD.
 
-    As in Kubernetes, this error makes an apply fail, and makes an update clear the managed fields. It is
-    reproduced so that operators can test their CRD migrations against it.
+    An apply then fails, and an update clears the managed fields. Kubernetes does the same, so operators can
+    test their CRD migrations here.
     """
 
 
@@ -184,8 +184,8 @@ class ManagedFieldsUpdater:
     def _add_back_owned_fields(
         self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str
     ) -> JsonTree:
-        """Restores to ``pruned`` the fields that still have an owner. The API versions are processed one at a
-        time, beginning with the version ``first``.
+        """Undoes the pruning of fields that a manager still owns, by copying them from ``merged`` to
+        ``pruned``. Fields owned in the API version ``first`` are restored first.
         """
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():
@@ -257,8 +257,8 @@ def _includes_previously_applied_fields(new: OwnedFields, last: OwnedFields) -> 
 
 
 def add_parent_fields(node: SchemaNode, fields: FieldSet) -> FieldSet:
-    """Returns ``fields`` together with their ancestors. Only ancestors that are declared struct fields are
-    added.
+    """Returns ``fields`` plus their parent paths. A parent is added only if it is a named field in the
+    schema, not a map key or list item.
     """
     found = set(fields)
     for path in fields:

@@ -38,8 +38,8 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def install_attribute_hints(values: Iterable[Any]) -> None:
-    """Installs the error hints on each API type in ``values``. They cannot be inherited from the base class,
-    because msgspec overrides an inherited ``__setattr__``.
+    """Makes each API type in ``values`` raise a helpful error for a misspelled attribute or an assignment.
+    This is done per class, because msgspec overrides an inherited ``__setattr__``.
     """
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:

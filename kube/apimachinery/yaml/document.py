@@ -28,7 +28,9 @@ MAX_ALIASED_NODES: Final = 10_000
 """The maximum number of nodes that aliases may add. The bytes they add are limited to the request body size."""
 
 _MAX_EVENTS_PER_VALUE: Final = 3
-"""A YAML value produces at most three parser events: its key, a collection start and a collection end."""
+"""The most parser events that one YAML value can produce. A list or map inside a map produces three: key,
+start and end.
+"""
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -260,8 +262,8 @@ _DATE_OR_TIME: Final = re.compile(
 
 
 def is_safe_as_unquoted_string(text: str) -> bool:
-    """Returns whether every YAML parser would read this text as a string without quotes. Otherwise go-yaml
-    quotes it.
+    """Returns whether go-yaml writes this string without quotes. It quotes strings that look like a boolean,
+    null, number, date or time.
     """
     if text in _KEYWORD_VALUES:
         return text == "<<"

@@ -8,8 +8,8 @@ EXCESSIVE_ALIASING: Final = "yaml: document contains excessive aliasing"
 class YamlError(ValueError):
     """Raised for YAML that is invalid or has no JSON equivalent. The message is worded like go-yaml's.
 
-    ``answer`` is the variant of the message for API responses. It uses go-yaml's line number, which is often
-    one less than the real one.
+    API responses use the message in ``answer`` instead. It has the line number that go-yaml would report,
+    which is often one too low.
     """
 
     def __init__(self, message: str, answer: str = "") -> None:

@@ -16,8 +16,8 @@ from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""The size at which the cache of which plugins to call for each resource is cleared. Without a limit, entries
-for deleted CRDs would accumulate.
+"""The maximum number of cached plugin call lists. A full cache is cleared, so that lists for deleted CRDs
+don't accumulate.
 """
 
 _Key = tuple[str, str, str, str]
@@ -48,9 +48,7 @@ class AdmissionChain:
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _AdmissionCallPlan]] = {"admit": {}, "validate": {}}
         self._times = cache(partial(AdmissionLatencyRecorder, metrics or Metrics()))
-        """Returns a latency recorder. It is cached, so that resources with the same plugins share one
-        recorder.
-        """
+        """A cached factory for latency recorders. Resources with the same plugins share one recorder."""
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
             if (presence := getattr(plugin, "configured_by", None)) is not None:

@@ -36,9 +36,9 @@ class CostBudgetExceededError(Exception):
 
 
 def choose_cel_executor(*, asks: bool) -> Runner:
-    """Returns the function that runs a request's CEL expressions. Normally it moves slow expressions to a
-    thread. Set ``asks`` if the expressions call the authorizer; they then stay on the event loop, because the
-    authorizer is not thread-safe.
+    """Returns the function that runs a request's CEL expressions. Slow expressions normally run in a thread.
+    If they call the authorizer (``asks``), they stay on the event loop, because the authorizer is not
+    thread-safe.
     """
     return retry_while_authorization_pending if asks else offload
 

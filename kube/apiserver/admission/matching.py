@@ -43,8 +43,8 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error message for a malformed selector, or "". Only requests that meet all other criteria fail with
-    this error.
+    """The error message if a selector is malformed, otherwise "". A request fails with this error only if it
+    meets all other criteria.
     """
 
 

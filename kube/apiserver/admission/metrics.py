@@ -47,8 +47,7 @@ class AdmissionLatencyRecorder:
 
     def record_admitted_request(self, readings: list[float]) -> None:
         """Records the latencies of a request that no plugin rejected."""
-        # The buffer needs the same number of readings for every request. If the plugins were reinvoked, there
-        # are more, so record them directly.
+        # Reinvoked plugins add extra readings. The buffer needs a fixed number per request, so bypass it.
         if len(readings) != self._width:
             self._observe_plugin_latencies(readings, "false")
             return

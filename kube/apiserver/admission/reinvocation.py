@@ -26,8 +26,8 @@ class PluginReinvocationState(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts a round of mutating admission. In the second round, if the object has changed since this
-        plugin last ran, the plugin's webhooks or policies are marked for reinvocation.
+        """Starts a pass of mutating admission. If another plugin has changed the object since the first pass,
+        marks this plugin's webhooks or policies for reinvocation.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()

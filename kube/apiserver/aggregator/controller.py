@@ -133,7 +133,8 @@ class Aggregator:
                 self._changed.set()
 
     async def _sync_api_services(self, *, is_start: bool = False) -> None:
-        """Reconciles the stored APIServices. Those for built-in groups are created only at startup.
+        """Creates and deletes APIServices to match the served API groups. APIServices for built-in groups are
+        created only at startup.
 
         Raises ApiError.
         """
@@ -146,8 +147,8 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._sync_extension_servers(remote)
-        # Don't create an APIService for a built-in substitute API. Installing the real extension server would
-        # then fail with a conflict.
+        # Built-in stand-ins for extension APIs, such as metrics.k8s.io, get no APIService. It would conflict
+        # with the one that the real extension server installs.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (
@@ -212,8 +213,7 @@ class Aggregator:
 
     def _stop_builtin_fallback_apis(self, remote_groups: Collection[str]) -> None:
         """Stops serving the built-in implementation of an API group once an extension server is registered
-        for that group. All built-in versions are removed, so that clients cannot prefer one to the extension
-        server's.
+        for it. All versions are removed, because clients might otherwise pick a leftover built-in version.
         """
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:

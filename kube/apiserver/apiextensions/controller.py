@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 _BACKOFF: Final = Backoff(initial=0.02, cap=5.0)
 _CLEANUP_SECONDS: Final = 60.0
-"""After this timeout, the status of a terminating CRD reports that objects remain."""
+"""How long deleting a CRD's objects may take before the CRD's status reports a timeout."""
 
 
 class CrdController:

@@ -127,9 +127,8 @@ class VersionConvertingStorage:
     async def _to_storage_version(self, obj: Any) -> Any:
         """Converts the object to the storage version and applies that version's defaults.
 
-        The watch cache keeps the result, so the result must have the defaults that a read from the store
-        would add. Defaulting the request is not enough, because fields such as a new object's status may have
-        been cleared since.
+        The defaults are applied again because defaulted fields, such as a new object's status, may have been
+        cleared. Without them, the object in the watch cache would differ from one read from the store.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]

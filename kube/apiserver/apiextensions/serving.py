@@ -47,8 +47,8 @@ class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomResourceStrategy, ...]
-    """One strategy per served version. Empty if all requests fail because the conversion webhook's CA bundle
-    is invalid.
+    """One strategy per served version. Empty if the conversion webhook's CA bundle is invalid, since all
+    requests then fail.
     """
     store: Store
     """The store of all objects, in the storage version."""

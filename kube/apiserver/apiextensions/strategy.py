@@ -71,8 +71,8 @@ def _with_status_from(obj: CustomObject, other: CustomObject | None) -> CustomOb
 def _validate_uniqueness_ratcheting(
     new: JsonTree, old: JsonTree, schema: StructuralSchema
 ) -> list[FieldError]:
-    """Returns errors for duplicates in lists that must be unique. If the old object had any duplicates,
-    returns no errors.
+    """Returns errors for duplicates in lists that must be unique. Duplicates are tolerated if the old object
+    already had some (validation ratcheting).
     """
     found = list(validate_list_uniqueness(new, schema))
     return [] if found and any(validate_list_uniqueness(old, schema)) else found

@@ -52,8 +52,10 @@ _STREAMING_SUBRESOURCES: Final = frozenset({"attach", "exec", "log", "portforwar
 
 
 class AuditRecord(Struct):
-    """The audit state of one request. ``annotations`` maps the key of each audit annotation from admission to
-    (value, lowest audit level at which it is logged).
+    """The audit state of one request.
+
+    ``annotations`` holds the audit annotations from admission. Each key maps to the annotation's value and
+    the minimum audit level for logging it.
     """
 
     rule: PolicyRule
@@ -235,7 +237,7 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except AuthorizationPendingError:  # the webhook's decision has left the cache, so omit it
+        except AuthorizationPendingError:  # the webhook's decision is no longer cached, so log without it
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {
@@ -289,7 +291,9 @@ def _normalize_ips(texts: list[str]) -> list[str]:
 
 
 def _add_request_body(record: AuditRecord) -> None:
-    """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or namespace."""
+    """Adds the request body to the audit event. Missing objectRef fields, such as the name, are filled from
+    the body's metadata.
+    """
     event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
     if record.sent is None or (record.is_patch and not is_shown):
         return

@@ -73,7 +73,7 @@ class AnonymousAuthConfig(_ConfigSection, frozen=True):
 
 ALLOW_ANONYMOUS: Final = AnonymousAuthConfig(enabled=True)
 NO_ONE: Final = AnonymousAuthConfig(enabled=False)
-"""``ALLOW_ANONYMOUS`` and ``NO_ONE`` are the values of ``--anonymous-auth``."""
+"""The setting for ``--anonymous-auth=false``. ``ALLOW_ANONYMOUS`` is the one for ``true``."""
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):

@@ -28,8 +28,8 @@ _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 """The timeout for requests to a provider."""
 _REFETCH_INTERVAL: Final = 10.0
 _MAX_KEY_FETCHES: Final = 5
-"""The maximum number of times per ``_REFETCH_INTERVAL`` that a provider's keys are fetched. A token with an
-unknown key ID triggers at most one fetch, but without this limit, forged tokens could flood the provider.
+"""The maximum number of fetches of a provider's keys per ``_REFETCH_INTERVAL``. A token with an unknown key
+ID triggers a fetch, so forged tokens could otherwise flood the provider.
 """
 _GOOGLE_ISSUER: Final = "accounts.google.com"
 """The only issuer whose `iss` claim may omit the URL scheme."""

@@ -18,7 +18,9 @@ POD_TOKEN_SECONDS: Final = 3607
 recognizes these tokens by the unusual value, and extends their validity.
 """
 ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
-"""The attestation that names the API group for which a token may be shown to an admission webhook."""
+"""A key in the ``attestations`` of a token for calling an admission webhook. Its value is the API group whose
+AdmissionReviews the token may be used for.
+"""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -38,8 +40,8 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """The node that the token is bound to. If the token is bound to a pod, this names the pod's node and is
-    not checked.
+    """The node that the token is bound to. For a pod-bound token, this is the pod's node, and the token stays
+    valid if that node is deleted.
     """
     validatingwebhookconfiguration: Reference | None = None
     mutatingwebhookconfiguration: Reference | None = None

@@ -95,7 +95,8 @@ class NodeAuthorizer:
             ("", "pods"): self._authorize_pod,
             ("certificates.k8s.io", "podcertificaterequests"): self._authorize_pod_certificate,
         }
-        if not self._needs_selectors:  # the static rules let a node read all nodes and pods
+        # without AuthorizeNodeWithSelectors, a kubelet may read all nodes and pods
+        if not self._needs_selectors:
             del self._checks["", "nodes"], self._checks["", "pods"]
 
     def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
@@ -160,7 +161,10 @@ class NodeAuthorizer:
                 if _requested_object_name(attributes):
                     return self._authorize_if_used_by_node(node, attributes)
                 return _no_opinion("can only list/watch pods with spec.nodeName field selector")
-            case "" if verb in ("create", "delete"):  # NodeRestriction allows only the node's own mirror pods
+            case "" if verb in (
+                "create",
+                "delete",
+            ):  # the NodeRestriction admission plugin limits this to the node's mirror pods
                 return ALLOWED
             case "status" if verb in _UPDATE_VERBS:
                 return ALLOWED
@@ -212,7 +216,7 @@ class NodeAuthorizer:
         if resource == "persistentvolumes":
             volume = self._get_cached_object(group, resource, name)
             return volume is not None and self._node_uses_volume(node, volume)
-        # Pods do not refer to objects of this resource. Instead, the object names its node in spec.nodeName.
+        # For resources that pods don't reference, check whether the object's own spec.nodeName is this node.
         if resource not in _POD_REFERENCE_GETTERS:
             found = self._get_cached_object(group, resource, f"{namespace}/{name}" if namespace else name)
             return found is not None and found.spec.node_name == node
@@ -259,7 +263,7 @@ class NodeAuthorizer:
 def _authorize_by_static_rules(
     verb: str, group: str, resource: str, subresource: str
 ) -> AuthorizationVerdict:
-    """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node rules."""
+    """Authorizes a request by the fixed RBAC rules for kubelets (``NODE_RULES``). Most such requests are for Events."""
     wanted = Attributes(
         user=UserInfo(), verb=verb, api_group=group, resource=resource, subresource=subresource
     )

@@ -17,8 +17,8 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Maps label selector operators to their names in a SubjectAccessReview. A requirement with any other
-operator is left out. That is safe, because the webhook is then asked to allow more objects, not fewer.
+"""Maps label selector operators to their names in a SubjectAccessReview. Requirements with other operators
+are dropped. That is safe, because it only broadens the access that the webhook must approve.
 """
 
 

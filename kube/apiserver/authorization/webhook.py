@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 _SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum time in seconds that a webhook response is cached. It cannot be zero, because the request that
-triggered the webhook call also gets the response through the cache.
+"""The minimum time in seconds that a webhook response is cached. It cannot be zero, because even the request
+that triggered the webhook call reads the response from the cache.
 """
 
 
@@ -50,7 +50,9 @@ class WebhookAuthorizer:
         clock: Clock,
         features: EnabledFeatureGates = LATEST,
     ) -> None:
-        """Raises ConfigurationError if a match condition reads selectors, but their gate is off."""
+        """Raises ConfigurationError if a match condition reads label or field selectors while the
+        AuthorizeWithSelectors feature gate is off.
+        """
         self._sends_selectors = "AuthorizeWithSelectors" in features
         if not self._sends_selectors and any(map(_SELECTOR.search, options.match_conditions)):
             raise ConfigurationError(

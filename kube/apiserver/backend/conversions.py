@@ -37,9 +37,10 @@ class WebhookConversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns the converted object if the webhook has already been called for it. Otherwise raises an
-        exception that makes `run_retrying_after_conversions` call the webhook and retry. Must be called within
-        `run_retrying_after_conversions`.
+        """Returns the cached result of a webhook conversion.
+
+        Call this only within `run_retrying_after_conversions`. On a cache miss, an exception makes that
+        method call the webhook and retry.
         """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)

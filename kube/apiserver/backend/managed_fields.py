@@ -128,9 +128,8 @@ class ManagedFieldsTracker:
             if given:
                 return self.record_update(old, new, manager, now, given)
         elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
-            # The client sent an empty resourceClaimStatuses list, which no field manager may own. Compute
-            # managedFields without the list. Then restore it, because it tells the pod strategy to clear the
-            # field.
+            # An explicitly empty resourceClaimStatuses list tells the pod strategy to clear the field. No
+            # field manager may own it, so hide it while computing managedFields.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
             return replace(self.record_write(old, cleared, manager, now), status=new.status)
         return (
@@ -199,9 +198,8 @@ class ManagedFieldsTracker:
     def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the managedFields entries after an update from the old object ``left`` to the new object
-        ``right``. The result may come from a cache, so don't use this for a request that sets managedFields
-        itself.
+        """Returns the managedFields entries after ``left`` is updated to ``right``, using a cache. Don't use
+        this if the request itself sets managedFields.
         """
         changed = self._objects.replaced_fields_finder(left, right)
         entries = (

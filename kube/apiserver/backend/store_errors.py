@@ -13,8 +13,8 @@ def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
     """Converts one of ``STORE_FAILURES`` to an ApiError. If the request certainly had no effect, the ApiError
     tells the client when to retry.
 
-    Corrupt object errors get here only for objects that the request read indirectly, such as a
-    PodDisruptionBudget during an eviction.
+    A corrupt object is reported here only if it is not the request's target, such as a PodDisruptionBudget
+    read during an eviction.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

@@ -40,7 +40,9 @@ else:
     wording = LazyModule("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
-"""A watch without timeoutSeconds lasts between one and two times this long (upstream's --min-request-timeout)."""
+"""The minimum duration of a watch without timeoutSeconds (upstream's --min-request-timeout). The maximum is
+twice as long.
+"""
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
 
@@ -140,8 +142,8 @@ class VerbDispatcher:
     async def store_bootstrap_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Stores one of the default objects that the server creates at startup. Raises ApiError (409).
 
-        Admission and validation are skipped, because there are about 200 of these objects and tests validate
-        them.
+        Admission and validation are skipped to speed up the start, since there are about 200 default objects.
+        Tests validate them instead.
         """
         resource = self._registry.table.by_api_version(obj.api_version, obj.kind)
         assert resource is not None

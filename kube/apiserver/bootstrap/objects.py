@@ -214,8 +214,8 @@ class DefaultObjectBootstrapper:
         )
 
     async def _ensure_objects(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Creates or updates the wanted objects. To stay cheap enough to run on every namespace change, it
-        starts a task only for an object that needs a write.
+        """Creates or updates the wanted objects. This runs on every namespace change, so it avoids starting
+        tasks for objects that are up to date.
         """
         found = [(obj, await self._get_existing_object(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]

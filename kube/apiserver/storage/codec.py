@@ -34,13 +34,14 @@ class Codec:
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
-        """Returns the object's JSON in an exactly sized buffer. The encoder's own result can use up to 50%
-        more memory.
+        """Returns the object's JSON. The bytes are copied to their exact size, because the encoder allocates
+        up to 50% more than it needs.
         """
         # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
-        # Remove the shared buffer while it is in use, so that no other thread writes to it.
+        # Swap the reusable buffer for an empty one, so that another thread cannot write to it during this
+        # call.
         buffer, self._buffer = self._buffer, bytearray()
         encode_into(obj, buffer)
         value = empty_lists_to_null(obj, bytes(buffer))
@@ -49,8 +50,8 @@ class Codec:
         return value
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
-        """Returns the decoded object, and whether ``value`` is already its exact JSON, without conversion or
-        added defaults. Raises DecodeError.
+        """Returns (object, is_exact). ``is_exact`` is false if decoding had to convert ``value`` or add
+        defaults to it. Raises DecodeError.
         """
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None

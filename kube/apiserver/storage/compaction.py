@@ -52,8 +52,8 @@ class StoreCompactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Runs compaction until cancelled. Store errors are logged, and the next check retries.
 
-        ``grown`` is an event that the caller sets whenever much data has been written. If it is given, the
-        history's size is not polled while it is small.
+        The caller may set ``grown`` after writing much data, which triggers a check. With that event, a small
+        history is not polled for its size.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
@@ -84,8 +84,8 @@ class StoreCompactor:
             SIZE_CHECK_INTERVAL if history <= self._max_history_bytes // 2 else LARGE_HISTORY_CHECK_INTERVAL
         )
         if history > self._max_history_bytes:
-            # This assumes that all revisions have the same size. If that frees too little, the next check
-            # compacts again.
+            # Estimate how many revisions to keep, assuming that all have the same size. If the history is
+            # still too large, the next check compacts again.
             kept = int(
                 (status.revision - status.compact_revision)
                 * RETAINED_HISTORY_FRACTION

@@ -90,8 +90,8 @@ class Etcd3Storage:
         value, is_current = kv.value, True
         try:
             if self._encryption is not None:
-                # If the value was encrypted with an old key, its bytes are not kept for comparison. The next
-                # update then always writes, which re-encrypts the value.
+                # If the value was encrypted with an old key, ``is_current`` is false. The next update then
+                # rewrites the value with the new key, even if the object is unchanged.
                 value, is_current = self._encryption.from_storage(value, kv.key)
             obj, exact = self._codec.decode(value)
         except DecodeError as error:
@@ -103,7 +103,7 @@ class Etcd3Storage:
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> StoredObjectVersion | None:
         """Returns the current entry for a key, or None if the key does not exist."""
-        if dry_run:  # yield to the event loop, since a request can dry-run thousands of deletions
+        if dry_run:  # one request can dry-run thousands of deletions, so let other tasks run
             await checkpoint()
         result = await self._kv.range(key)
         return self.decode_entry(result.kvs[0]) if result.kvs else None
@@ -137,7 +137,7 @@ class Etcd3Storage:
         On success, returns the stored entry. After a conflict, returns the key's current KeyValue, or None if
         the key was deleted.
         """
-        # ``StoredObjectVersion.set_revision`` mutates the object, so make a private copy.
+        # Copy the object, because its resourceVersion is set in place once the write commits.
         obj = with_metadata(obj, "resource_version", "")
         value = await offload(self._codec.encode, obj) if IS_LENGTHY.get() else self._codec.encode(obj)
         revision = 0
@@ -153,7 +153,8 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        if not entry.revision:  # the watch cache normally sets the revision, but has not seen this write yet
+        # the watch cache has not seen this write yet, or it would have set the revision
+        if not entry.revision:
             entry.set_revision(result.revision)
         return entry
 

@@ -1,8 +1,8 @@
 """Rejects writes that come too close to the store's size limit for values.
 
 An object right at the limit could no longer be labelled or marked for deletion. So a create must leave room
-for updates, and an update must leave room for a deletionTimestamp and finalizer. A real etcd does not report
-its limit, so the check does not apply to it.
+for updates, and an update must leave room for a deletionTimestamp and finalizer. The check is skipped for an
+external etcd, which does not report its limit.
 """
 
 from typing import Any, Final

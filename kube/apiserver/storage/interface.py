@@ -34,8 +34,8 @@ _JSON_THROUGH_UID_PATTERN: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches an object's JSON from the start up to its uid. The resourceVersion is inserted there, to match
-upstream's field order.
+"""Matches an object's JSON up to and including its uid. The resourceVersion is inserted right after the
+match, where upstream has it.
 """
 
 
@@ -86,8 +86,8 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         """Sets the revision once the write has committed. Later calls do not change it.
 
         The object's resourceVersion is set in place, which is safe because no other code uses the object
-        before the commit. ``stored`` is the store's record of the write. Its key and bytes are shared where
-        possible, to save memory.
+        before the commit. ``stored`` is the store's record of the write. To save memory, this entry refers to
+        that record instead of keeping its own key and value, where possible.
         """
         if not self.revision:
             self.revision = revision
@@ -113,11 +113,10 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns the object's JSON from offset ``start``, in three chunks. ``start`` may skip only the
-        leading kind and apiVersion.
+        """Returns the object's JSON in three chunks: the stored bytes before the resourceVersion, the
+        resourceVersion, and the rest. Chunks avoid keeping a second copy of each object in memory.
 
-        The chunks are the stored bytes with the resourceVersion inserted in the middle. This avoids keeping a
-        second copy of each object in memory.
+        The first ``start`` bytes are omitted. They must not extend beyond the leading kind and apiVersion.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -181,8 +180,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
     ``namespace`` and ``name`` restrict the storage key, and the predicate ``matches`` checks all other
-    conditions. As a shortcut, the cache may look up the (field, value) pair ``index``, and then apply only
-    the predicate ``residual``.
+    conditions. ``index`` is one of those conditions as a (field, value) pair. If the cache looks that pair up
+    in an index, it only needs to check the remaining conditions, ``residual``.
     """
 
     namespace: str = ""
@@ -193,7 +192,9 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
     shard: str = ""
-    """The shard selector that ``matches`` includes, in canonical form."""
+    """The request's shard selector as a normalized string, which the list response repeats. ``matches`` does
+    the filtering.
+    """
 
     @property
     def selects_whole_namespace(self) -> bool:

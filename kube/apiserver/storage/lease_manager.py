@@ -1,8 +1,8 @@
 """Leases for objects that expire (Events): many objects share one lease of the store.
 
 The rules follow k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may outlive its TTL by 5%, up
-to one minute. Unlike upstream, there is a limit on the number of objects with a TTL. Above it, the oldest
-lease is revoked early, which deletes its objects.
+to one minute. Unlike upstream, this server limits the number of objects with a TTL. If there are too many, it
+revokes the oldest lease early, which deletes that lease's objects.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """Handles the empty lists and zero timestamps that upstream serializes as null.
 
-Upstream's storage cannot represent an empty list, so an empty list without `omitempty` is read back as null.
-This server does the same. A zero timestamp is stored only if a client has set it.
+Upstream returns null for a stored empty list whose field lacks `omitempty`, and so does this server. A zero
+timestamp is stored only if a client has set it.
 
 Fields are matched by their full path, because free-form JSON may contain keys with the same names.
 """

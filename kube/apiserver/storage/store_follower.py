@@ -106,7 +106,7 @@ class WatchCacheFeeder:
             task = self._ensure_startup_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
-                    # With return_exceptions, this caller is not cancelled if the startup task is.
+                    # return_exceptions keeps a cancelled startup task from cancelling this caller too.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
@@ -175,7 +175,8 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            # The store is unavailable. Let the cache restart, which waits for the store and logs the outage.
+            # The store is unavailable. Return False so that the cache restarts: the restart waits for the
+            # store and logs the outage.
             return False
         return False
 

@@ -26,7 +26,9 @@ ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[LazyWatchEventsForChange, bool, bool]
-"""A change as seen by the watchers under one index key: (events, object matched before, object matches now)."""
+"""One change to an object: (its watch events, whether the object matched an index key before, whether it
+matches now).
+"""
 
 
 class Watcher:

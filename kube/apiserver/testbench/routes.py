@@ -161,7 +161,7 @@ async def serve_testbench_routes(
             404, errors.NOT_FOUND, f"there is no such route: {suggest_name(name, names, 'routes')}"
         )
     query, body = {key: first_query_value(request.query, key) for key in request.query}, await request.body()
-    # Advancing the clock by several days can take minutes.
+    # The "advance" route has no request timeout, because simulating several days can take minutes.
     time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
     try:
         with request.cancel_on_disconnect(), time_limit:

@@ -12,8 +12,9 @@ _MAX_DURATION_SECONDS: Final = 1e9
 
 
 def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) -> float:
-    """Converts a duration to a positive number of seconds. With ``is_jump`` (advancing the clock), zero is
-    also allowed. Raises ValueError.
+    """Converts a duration to a positive number of seconds. Raises ValueError.
+
+    Set ``is_jump`` if the duration is for advancing the clock. Zero is then allowed too.
     """
     seconds = _try_parse_duration(given)
     if is_jump and seconds is not None and seconds < 0:

@@ -45,7 +45,9 @@ _REDIRECT_KEEPS_METHOD: Final = {301: False, 302: False, 303: False, 307: True, 
 """Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
 OVERDUE_SECONDS: Final = 0.5
-"""A request is reported as overdue after this long, which is before even the shortest webhook timeout expires."""
+"""A request counts as overdue after this many seconds without a response. This is less than the shortest
+webhook timeout.
+"""
 
 
 class WebhookClient:

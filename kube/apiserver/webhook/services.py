@@ -50,8 +50,8 @@ class SimulatedPodPortResolver:
 
 
 class ServiceResolver:
-    """Resolves a Service to an endpoint's address. A simulated pod has no reachable IP, so `pods` supplies an
-    address for it.
+    """Resolves a Service to the address of one of its endpoints. The IP of a simulated pod is not reachable,
+    so `pods` is asked for an address to use instead.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Pools of HTTP connections over aiohttp, direct or through a proxy. Importing aiohttp takes 0.2 s."""
+"""Pools of HTTP connections, direct or through a proxy. This module is slow to import, because aiohttp takes 0.2 s."""
 
 import socket
 import ssl
@@ -128,7 +128,7 @@ def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE:
         if hasattr(socket, name):
-            with suppress(OSError):  # optional: the system's defaults just detect a dead peer more slowly
+            with suppress(OSError):  # without this option, a dead peer is only detected later
                 made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
     return made
 

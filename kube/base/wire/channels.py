@@ -224,7 +224,7 @@ class WebSocketChannels:
 
     def _create_channel(self, number: int) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # `last` marks the final chunk
-            if not last:  # skip the final EOF, which WebSocket clients don't expect
+            if not last:  # the last chunk only signals EOF, which WebSocket clients don't expect
                 await self.send(number, data)
 
         return Channel(number, send)

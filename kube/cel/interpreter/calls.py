@@ -97,8 +97,8 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _SET_LOOKUP_TYPES: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""The element types for which `x in [...]` can use a set. Each maps to the types of `x` that can equal such
-an element.
+"""Maps the element type of a constant list to the types of `x` that can equal an element. `x in [...]` uses a
+Python set only for these element types.
 """
 
 

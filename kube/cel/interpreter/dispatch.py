@@ -22,8 +22,8 @@ _FIRST_OPERAND_KINDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""The kinds of first operand that each operator accepts. If the first operand is accepted, a "no such
-overload" error omits the operator's name.
+"""Maps each operator to the kinds of value that are valid as its first operand. This only affects the "no
+such overload" error, which omits the operator's name if the first operand was valid.
 """
 
 

@@ -1,7 +1,8 @@
 """Compiles a type-checked syntax tree to Python closures.
 
-Constant costs are summed in advance, and charged when a branch or loop iteration starts. All costs match
-cel-go. For example, a list of literals is free, and so is a variable that forms a whole `?:` branch.
+Evaluation has a cost budget. Constant costs are summed at compile time, and charged when a branch or loop
+iteration starts. All costs match cel-go: for example, a list of literals is free, and so are `a` and `b` in
+`c ? a : b` if they are variables.
 """
 
 import operator

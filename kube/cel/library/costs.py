@@ -70,8 +70,8 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Estimates the work of `replace` on a string of ``length`` characters. ``found`` is the length of the
-    substring to replace. Returns (number of replacements, number of characters that are not replaced).
+    """Returns (number of replacements, number of unchanged characters), to estimate the size of the result of
+    `replace`. ``length`` is the length of the string, and ``found`` that of the substring to replace.
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length

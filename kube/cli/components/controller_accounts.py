@@ -80,7 +80,9 @@ class ServiceAccountTransport(HTTPTransport):
 
 
 def _without_credentials(connection: Connection) -> Connection:
-    """Strips the credentials, because the server would prefer a client certificate over the token."""
+    """Returns the connection without its credentials. If the client certificate were kept, the server would
+    use it instead of the service account's token.
+    """
     return Connection(
         server=connection.server,
         ca=connection.ca,

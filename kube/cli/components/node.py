@@ -75,7 +75,7 @@ async def start_node(
             registries=registries,
         )
     await node.start(system)
-    # A node with real containers has already started serving.
+    # A node with real containers serves the kubelet API already. For any other node, start serving it now.
     if api.kubelet is None and node.server is not None:
         api.serve(node.server, node.config)
     return api

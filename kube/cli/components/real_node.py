@@ -119,8 +119,8 @@ def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
 
 
 async def _has_network_permissions(client: TypedClient) -> bool:
-    """Returns whether the node may read what kube-proxy, DNS and a network plugin need. Nodes in a kubeadm
-    cluster may not. Raises CommandError.
+    """Returns whether the node's credentials may list the objects that kube-proxy, DNS and the network plugin
+    need. In a kubeadm cluster, nodes lack these permissions. Raises CommandError.
     """
     try:
         for kind in (Node, EndpointSlice, NetworkPolicy):

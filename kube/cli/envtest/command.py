@@ -108,7 +108,7 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         own = folder / "kubectl"
         if is_existing_non_wrapper_file(own) or (
             found and Path(found).resolve() == own.resolve()
-        ):  # the wrapper would otherwise call itself
+        ):  # don't overwrite a real kubectl, or write a wrapper that calls itself
             return ()
     if found:
         return (str(Path(found).absolute()),)

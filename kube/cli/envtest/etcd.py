@@ -1,7 +1,7 @@
-"""The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` itself, and proxies all other
-connections to the store (see ``shared_store``).
+"""The program that ``kube envtest`` installs in place of ``etcd``. It serves ``/health`` itself, and proxies
+all other connections to the store (see ``shared_store``).
 
-This module imports little and avoids click, because every test suite runs it twice at startup.
+Every test suite runs it twice at startup, so it must start fast: it imports little and avoids click.
 """
 
 import os

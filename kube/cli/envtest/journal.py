@@ -75,7 +75,8 @@ class StoreJournalFile:
                 get_logger(__name__).error("the store will not survive a restart", error=str(error))
                 watch.cancel()
                 if self._file >= 0:
-                    # Empty the journal, so that the next start loads no stale data.
+                    # The journal now lacks this write. Empty it, so that the next start does not load stale
+                    # data.
                     os.ftruncate(self._file, 0)
 
         watch = await store.watch(b"\0", b"\0", sink=write_batch_to_journal, patient=True)

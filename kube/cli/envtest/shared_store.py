@@ -1,8 +1,9 @@
-"""The store that the ``kube-apiserver`` and ``etcd`` replacements hand back and forth.
+"""The store that is shared by the two programs of ``kube envtest``, which stand in for ``kube-apiserver`` and
+``etcd``.
 
-While the API server runs, it owns the store and accesses it in process. Otherwise the ``etcd`` replacement
-takes over the store when an etcd client connects. The owner writes the journal and serves the etcd API on a
-Unix socket. The ``etcd`` replacement proxies its clients to that socket.
+One process owns the store at a time: the API server while it runs, and otherwise ``etcd``, once an etcd
+client connects. The owner writes the journal and serves the etcd API on a Unix socket. The ``etcd`` program
+proxies its clients to that socket.
 """
 
 import asyncio
@@ -45,7 +46,8 @@ class JournaledEtcdStore:
         try:
             self.journal = StoreJournalFile(folder / f"journal{suffix}")
             if not suffix:
-                with chdir(folder):  # a socket path is limited to about 100 bytes
+                # bind by a relative path, because a socket path is limited to about 100 bytes
+                with chdir(folder):
                     Path(SOCKET).unlink(missing_ok=True)
                     self._listener = socket.socket(socket.AF_UNIX)
                     self._listener.bind(SOCKET)

@@ -1,5 +1,6 @@
-"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. It skips the build of images that
-``--host-image`` names. Its first argument holds those ``--host-image`` values as JSON.
+"""The ``docker`` wrapper that ``kube kind --skip-docker-build`` installs. It skips building an image that
+``--host-image`` replaces with a host program. The wrapper's first argument is the ``--host-image`` values as
+JSON.
 """
 
 import json

@@ -39,8 +39,9 @@ _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platfor
 
 
 def _validate_cluster_name(name: str) -> str:
-    """Validates a kind cluster name. With the ``kind-`` prefix, it must be a valid name for ``kube down``.
-    Raises CommandError.
+    """Validates a kind cluster name. Raises CommandError.
+
+    ``kube down`` knows the cluster as ``kind-NAME``, so that must be a valid name too.
     """
     if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
         raise CommandError(
@@ -108,7 +109,7 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    if cluster.directory.exists():  # don't touch a same-named context that the real kind created
+    if cluster.directory.exists():  # otherwise a kubeconfig context of this name belongs to the real kind
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_kubeconfig_entries(each, cluster.name)
 

@@ -24,7 +24,9 @@ _REPLAY_COMMAND_FLAGS: Final = (
     "nodes",
     "controllers",
 )
-"""The flags that are repeated in the printed ``kube shake --replay`` command, which reruns the test with one fault."""
+"""The flags that are copied into the suggested ``kube shake --replay`` command, which reruns the test with
+one fault.
+"""
 _CONFLICTING_FLAGS: Final = {
     "replay": ("only", "shard", "list", "accept"),
     "list": ("junit", "known"),
@@ -129,7 +131,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
 @output_option
-@build_log_level_option("error")  # warnings would only be about faults that are injected on purpose
+@build_log_level_option("error")  # hide warnings, since the injected faults cause them
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 

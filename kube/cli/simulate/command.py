@@ -75,7 +75,7 @@ from kube.cli.flags.options import build_log_level_option
     show_default=True,
     help="csv has a row for each pod.",
 )
-@build_log_level_option("error")  # warnings would only be about failures that the scenario injects on purpose
+@build_log_level_option("error")  # hide warnings, since the scenario's injected failures cause them
 def simulate(  # noqa: PLR0917  # click passes them by name
     scenarios: tuple[Path, ...],
     schedulers: tuple[Path, ...],

@@ -152,8 +152,8 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class BackupSource(NamedTuple):
-    """A backup file and the options for reading it. This lets a command validate its other arguments before
-    it reads the file.
+    """A backup file that has not been read yet, and the options for reading it. A command can thus validate
+    its other arguments first.
     """
 
     file: Path

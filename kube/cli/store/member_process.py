@@ -135,8 +135,8 @@ async def run_member(flags: dict[str, Any]) -> None:
 
 
 class _StopSignalEvent(asyncio.Event):
-    """An event that is set by a stop signal. If the signal arrives during startup, which can wait a long time
-    for other members, the startup is also cancelled, without an error.
+    """An event that is set by a stop signal. A signal during startup also cancels the startup, without an
+    error, because startup can wait a long time for other members.
     """
 
     def __init__(self) -> None:
@@ -262,7 +262,7 @@ class _MemberProcess:
         if identity.members:
             network.set_members(
                 MemberTable(identity.members)
-            )  # other members fetch the member list from this network
+            )  # so that other members can request the member list from this one
         return network
 
     def _on_member_removed(self) -> None:

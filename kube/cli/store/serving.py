@@ -26,7 +26,7 @@ _UNIX: Final = ("unix", "unixs")
 
 
 class SocketFile(NamedTuple):
-    """The path of ``unix:///path``, or of ``unixs:///path`` with TLS."""
+    """A Unix socket to listen on, parsed from ``unix:///path`` or, with TLS, ``unixs:///path``."""
 
     secure: bool
     path: Path

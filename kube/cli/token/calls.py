@@ -74,7 +74,8 @@ async def create_access_token(
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
-    await client.get(ClusterRole, role)  # a binding to a misspelled role would succeed but grant nothing
+    # check that the role exists, because binding a missing role would succeed
+    await client.get(ClusterRole, role)
     name = f"kube-env-{role.replace(':', '.')}"
     await _ensure_object_exists(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
     binding = ClusterRoleBinding(
@@ -86,7 +87,8 @@ async def create_access_token(
     asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_TOKEN_TTL_SECONDS))
     response = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
-        write_owner_only_file(ca, connection.ca)  # atomically, because other jobs may be reading it
+        # an atomic write, because another process may be reading the file
+        write_owner_only_file(ca, connection.ca)
     except OSError as error:
         raise CommandError(f"cannot write the CA certificate beside the kubeconfig: {error}") from None
     return {"KUBE_URL": connection.server, "KUBE_CA": str(ca), "KUBE_TOKEN": response.status.token}
@@ -105,7 +107,8 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # Update only data that this command wrote, which is JSON. kubeadm's data is YAML, and is kept.
+        # Overwrite the ConfigMap only if this command wrote it. This command writes JSON, whereas kubeadm
+        # writes YAML.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 

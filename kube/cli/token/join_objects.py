@@ -53,7 +53,9 @@ _KUBELET_CONFIG: Final = {
     "rotateCertificates": True,
     "serverTLSBootstrap": True,
 }
-"""The configuration for kubelets that kubeadm starts. The API server verifies their serving certificates."""
+"""The configuration for kubelets that kubeadm starts. It sets serverTLSBootstrap, because this API server
+verifies the kubelets' serving certificates.
+"""
 
 
 def build_bootstrap_objects(server: str, ca: bytes, service_cidr: str) -> Iterator[Any]:

@@ -304,7 +304,8 @@ def up(  # noqa: PLR0917  # click passes them by name
     if encryption_provider_config is not None:
         settings["encryption"] = _read_encryption_config(encryption_provider_config)
     if scheduler_config is not None:
-        read_scheduler_config(scheduler_config, warns=False)  # the cluster logs the warnings
+        # only validate: the cluster logs any warnings later
+        read_scheduler_config(scheduler_config, warns=False)
         settings["scheduler_config"] = scheduler_config
     if programs or programs_file is not None:
         settings["programs"] = load_image_rules(programs, programs_file)
@@ -318,7 +319,7 @@ def up(  # noqa: PLR0917  # click passes them by name
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
         settings = _settings_from_snapshot(original, settings)
-    # --merge also needs a reserved name, because it is used to name the context in ~/.kube/config.
+    # With --merge, the cluster needs a name for its context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
         from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # only needed with --detach

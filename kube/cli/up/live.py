@@ -44,8 +44,8 @@ async def build_status_line(cluster: Cluster) -> Text:
 
 
 def _format_member_id(number: int) -> str:
-    """Formats a member ID. In-process members have small IDs, and etcd's 64-bit IDs are shown in hex, as in
-    its tools.
+    """Formats a store member's ID. The small IDs of in-process members become ``store-N``. etcd's 64-bit IDs
+    are shown in hex, as etcd's tools do.
     """
     if not number:
         return "none"

@@ -1,5 +1,5 @@
-"""Delays the reconciliation of a work queue key until the caches reflect the writes of its earlier
-reconciliations.
+"""Keeps a controller from acting on stale caches: a key is reconciled again only after the caches show the
+controller's earlier writes for that key.
 
 The behavior follows pkg/controller/util/consistency (KEP-5647). Upstream, each controller reports its own
 writes. Here the transport records them, so no write is missed.
@@ -88,7 +88,7 @@ class ReconcileWriteLog:
         self, request: Request, error: BaseException, aim: PendingDeletion | None
     ) -> None:
         if request.resource.storage_prefix not in self._caches:
-            return  # there is no cache to wait for; access reviews, for example, can't be read back
+            return  # this resource has no cache to wait for (access reviews, for example)
         if request.verb == "deletecollection" or (isinstance(error, ConnectionFailedError) and error.refused):
             return
         if not isinstance(error, ApiError) or error.code == CONFLICT or error.code >= 500:
@@ -242,7 +242,8 @@ class ConsistencyStore:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
         aim = writes.find_cached_object_for_request(replace(request, name=name))
-        # Use a list request, because a controller may be allowed to list but not to get.
+        # Read the object with a list request, because the controller may have permission to list but not to
+        # get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(
             verb="list",

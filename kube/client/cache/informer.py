@@ -176,7 +176,7 @@ class SharedInformer(Generic[T]):
                 if done is not None:
                     await done
         self._notifications += 1
-        # Let other tasks run only every 16 events, because the check costs more than handling an event.
+        # Call `checkpoint` only every 16 events, because it costs more than handling an event.
         if self._notifications % 16 == 0:
             await checkpoint(128, "informers")
 
@@ -242,7 +242,7 @@ class Informer(SharedInformer[T]):
         options = build_request_options(label_selector=label_selector, field_selector=field_selector)
         self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
-        """Resolves the kind through discovery. It is set only if the client does not know the kind's name yet."""
+        """A function that looks up the kind through API discovery, or None if the client already knows the kind."""
         try:
             selection = ListWatchScope(client.resource(kind), *self._scope)
         except LookupError:
@@ -370,4 +370,4 @@ class Informer(SharedInformer[T]):
     def _fail_sync_waiters(self, error: BaseException) -> None:
         if self._synced is not None and not self._synced.done():
             self._synced.set_exception(error)
-            self._synced.exception()  # asyncio would log an exception that is never retrieved
+            self._synced.exception()  # mark the exception as retrieved, or asyncio would log it

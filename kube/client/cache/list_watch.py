@@ -68,10 +68,10 @@ class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
     Each result is passed as a message to the ``tell`` callback. The receiver applies it to the cache by
-    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. A receiver whose queue is full
-    returns False from ``tell``, and calls ``start`` again later.
+    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. If the receiver's queue is
+    full, ``tell`` returns False, and the receiver must call ``start`` again later.
 
-    A new ListWatch can reuse the reflector, and resumes where the old one stopped.
+    A new ListWatch with the same reflector resumes where the old one stopped.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -121,8 +121,8 @@ class ListWatch(Generic[T]):
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 
-        The caller handles each group in the trace context (``Cause``) of its event, and must exhaust the
-        iterator.
+        While the caller handles a group, the current trace context (``Cause``) is that of the group's event.
+        The caller must exhaust the iterator.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 

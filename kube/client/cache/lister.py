@@ -15,7 +15,7 @@ from kube.client.keys import HasMetadata, Key
 T = TypeVar("T", bound=HasMetadata)
 
 NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
-"""An empty mapping that is shared by the thousands of caches that have no index."""
+"""A shared empty mapping, so that thousands of caches without an index don't each need their own."""
 
 
 class LabelMatcher(Protocol):

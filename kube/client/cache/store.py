@@ -159,7 +159,7 @@ class Indexer(Lister[T]):
             due = []
             while self._version_waiters and self._version_waiters[0][0] <= limit:
                 due.append(heapq.heappop(self._version_waiters)[2])
-            for call in due:  # a callback may register further callbacks
+            for call in due:  # call them after the loop above, because a callback may add to the heap
                 call()
 
     def _remove_by_name(self, namespace: str, name: str) -> T | None:

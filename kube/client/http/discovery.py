@@ -31,7 +31,8 @@ async def discover_resources(
             return
         for resource in resources_from_discovery(group, version, found):
             if resource.gvr not in table:
-                # Of the subresources, only scale has its own type. The others use the parent resource's type.
+                # Keep only the scale subresource, which has its own type. The others use the parent
+                # resource's type.
                 scales = (each for each in resource.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(resource, subresources=typed))

@@ -51,8 +51,8 @@ MAX_RETRIES: Final = 10
 REQUEST_TIMEOUT: Final = 60.0
 CONNECT_TIMEOUT: Final = 30.0
 WATCH_TIMEOUT: Final = 1800
-"""The default watch timeout in seconds, equal to the shortest that a server would choose. Without a timeout,
-a dead connection would look the same as an idle connection.
+"""The default watch timeout in seconds, equal to the default of kube-apiserver's --min-request-timeout.
+Without a timeout, a dead connection would look the same as an idle one.
 """
 WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
@@ -65,7 +65,7 @@ it is requested again without compression. This keeps a small response from usin
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
-"""A dummy watch request. Watches have no overall timeout, so passing this as ``watch_of`` disables the timeout."""
+"""A dummy watch request. Pass it to ``_send`` to disable the overall timeout, which does not apply to watches."""
 
 
 class CredentialProvider(Protocol):

@@ -97,7 +97,7 @@ class Connection(Struct, frozen=True):
     token: str = ""
     """The bearer token, or an empty string."""
     token_file: str = ""
-    """This file is reloaded every minute. It takes precedence over ``token``, which is used while the file is
+    """A file with the bearer token, reloaded every minute. ``token`` is used instead only while the file is
     unreadable.
     """
     username: str = ""

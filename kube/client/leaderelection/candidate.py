@@ -52,7 +52,9 @@ class LeaseCandidateState:
         self.identity = identity
         self.lease: Lease | None = None
         self.leads_until = 0.0
-        """The monotonic time before which no other candidate can acquire the Lease."""
+        """The monotonic time until which this candidate is certain to be the only leader, or 0 if it is not
+        the leader.
+        """
         self._config = config
         self._predecessors = predecessors
         self._seen_at = 0.0
@@ -85,8 +87,8 @@ class LeaseCandidateState:
             self.leads_until = 0.0
 
     def record_lease_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. The renewal counts from ``began``, when the request was
-        sent, because no other candidate can have seen it earlier.
+        """Records a successful write of the Lease. ``began`` is when the request was sent. The Lease counts
+        as renewed at that time, the earliest at which another candidate could have seen the write.
         """
         self.lease = lease
         self._seen_at = began

@@ -379,8 +379,8 @@ class LeaderGatedTransport:
 _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The task that is making an API write as the leader, and its elector. Child tasks inherit this variable, so
-check that the stored task is the current one before using it.
+"""The task that is currently making an API write as the leader, and its LeaderElector. The task is stored
+because child tasks inherit context variables and must ignore this value.
 """
 
 

@@ -17,8 +17,8 @@ INTERVAL_TOO_SHORT_MESSAGE: Final = "time difference between two schedules is le
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """The most recent start ``time`` that a schedule had after ``earliest``, if any. ``missed`` estimates how
-    many start times there were in that period.
+    """``time`` is the latest scheduled start after ``earliest``, or None. ``missed`` estimates the number of
+    scheduled starts since ``earliest``.
     """
 
     earliest: datetime

@@ -148,8 +148,8 @@ def _iter_min_max_violations(
 ) -> Iterator[str]:
     """Yields at most one error if a resource's request or limit violates a LimitRange minimum or maximum.
 
-    The keyword arguments are ``request`` and ``limit``, and are checked in the order passed. The first one is
-    mandatory: it is an error if it has no value for the resource.
+    Pass ``request`` and ``limit`` as keyword arguments, in the order to check them. A missing value is an
+    error only for the one passed first.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

@@ -47,6 +47,6 @@ def _required_node_features(new: PodSpec, old: PodSpec) -> Iterator[str]:
         for before, after in zip(old.init_containers, new.init_containers, strict=False)
     ):
         yield "InPlacePodVerticalScalingInitContainers"
-    # In a pod update, only a volume's size limit can differ. Validation rejects any other change to volumes.
+    # Validation lets an update change only a volume's size limit, so any difference is a volume resize.
     if not semantic_equal(new.volumes, old.volumes):
         yield "InPlacePodVerticalScalingMemoryBackedVolumes"

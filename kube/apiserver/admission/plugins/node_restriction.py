@@ -233,8 +233,8 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node has explicit permission to request pod certificates from the requested
-        signer. The pod then needs no volume for that signer.
+        """Returns whether the node is authorized to request pod certificates from this signer even for a pod
+        that has no podCertificate volume for it.
         """
         asked = Attributes(
             user=ctx.user,
@@ -260,7 +260,7 @@ def _has_volume_for_signer(pod: Pod, signer: str) -> bool:
 
 
 def _format_not_found_message(details: StatusDetails) -> str:
-    """Words a missing object as client-go's listers do, with the singular of the resource."""
+    """Returns a "not found" message in the format of client-go's listers, such as `pod "web" not found`."""
     return f"{'.'.join(filter(None, (details.kind.removesuffix('s'), details.group)))} {quote(details.name)} not found"
 
 

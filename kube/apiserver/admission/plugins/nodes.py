@@ -27,8 +27,8 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 class TaintNodesByCondition:
     """Adds the not-ready taint to new nodes. The node lifecycle controller removes the taint later.
 
-    Nodes that this process registers as already Ready get no taint. With thousands of nodes, that halves the
-    startup time.
+    This process's own nodes are not tainted if they are created Ready. With thousands of nodes, that halves
+    the startup time.
     """
 
     name = "TaintNodesByCondition"

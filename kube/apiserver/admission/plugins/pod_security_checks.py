@@ -85,7 +85,9 @@ class PodUnderCheck(Struct, frozen=True):
     spec: PodSpec
     minor: int
     relaxes_user_namespaces: bool = False
-    """Whether pods in a user namespace are exempt from some checks even before version 1.35, where they always are."""
+    """Whether to skip some checks for pods in a user namespace. From version 1.35 on, they are skipped
+    regardless of this flag.
+    """
 
     def containers(self) -> Iterator[Container | EphemeralContainer]:
         yield from self.spec.init_containers

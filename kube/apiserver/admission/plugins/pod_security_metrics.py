@@ -31,7 +31,9 @@ class PodSecurityMetrics:
     def record_evaluation(
         self, ctx: AdmissionContext, mode: Mode, standard: PodSecurityLevelVersion, *, allowed: bool
     ) -> None:
-        """Counts one evaluation. As upstream, the audit and warn modes call this only for violations."""
+        """Counts one Pod Security evaluation. In the audit and warn modes, only violations are counted, as in
+        Kubernetes.
+        """
         self._evaluations.get_or_create_series(
             "allow" if allowed else "deny",
             standard.level,

@@ -74,8 +74,8 @@ class ResourceQuotaAdmission:
             restricted = _applicable_quota_resource_names(quota, ctx, extended)
             if not restricted:
                 continue
-            # Charge only the increase in usage, unless the old object was outside the quota's scope and so
-            # was never charged.
+            # If this quota already counts the old object, charge only the increase. Otherwise charge the full
+            # usage.
             delta = growth if old is None or quota_scopes.matches_scopes(quota, old) else used
             _check_quota_constraints(ctx, quota, restricted)
             if any(delta.get(name) for name in restricted):

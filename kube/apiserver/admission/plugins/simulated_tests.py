@@ -17,7 +17,9 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""Returns those of a pod's images for which the user has configured neither simulated behavior nor a local program."""
+"""Returns the pod's images that the user has not configured. An image is configured if it has a simulated
+behavior or is mapped to a local program.
+"""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

@@ -76,7 +76,7 @@ class Dispatcher:
                 name, changed=changed, again=each.hook.policy.spec.reinvocation_policy == "IfNeeded"
             )
             is_patched |= ctx.object is not None and len(found) < len(each.hook.compiled.mutations)
-        if is_patched:  # A policy's own mutation triggers its reinvocation. A webhook's does not.
+        if is_patched:  # Unlike a webhook, a policy can be reinvoked because of its own change.
             calls.require_reinvocation()
             calls.reinvocation.is_wanted = True
         calls.last = ctx.object
