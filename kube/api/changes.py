@@ -36,7 +36,7 @@ def _collect_changed_field_paths(
     cls = old.__class__
     if new.__class__ is not cls:
         return False
-    fields = zip(_struct_field_schema_nodes(kind, cls), astuple(old), astuple(new))  # noqa: B905  # `strict` takes as long as the loop
+    fields = zip(_struct_field_schema_nodes(kind, cls), astuple(old), astuple(new))  # noqa: B905  # strict=True would double the time of this hot loop
     for (element, node, is_whole), before, after in fields:
         if before is after or before == after:
             continue

@@ -299,7 +299,7 @@ def find_line(data: bytes, steps: Path) -> int:
 
 def _locate_value(data: bytes, steps: Path) -> tuple[int, str]:
     """Returns the line of a value, and its source text if it is a scalar."""
-    import yaml  # noqa: PLC0415  # imported lazily, because it is rarely needed
+    import yaml  # noqa: PLC0415  # lazy import: rarely needed
 
     loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:

@@ -215,7 +215,7 @@ def _separate_adjacent_repetitions(pattern: str) -> str:
 
 def _compile_re2_program(pattern: str) -> Any:
     """Compiles the pattern with RE2. Raises RegexpError or PatternTooLargeError."""
-    import re2  # noqa: PLC0415  # 2 MB, which most clusters don't need
+    import re2  # noqa: PLC0415  # lazy import: RE2 takes 2 MB, and most clusters don't need it
 
     for max_bytes in _MEMORY_LIMITS:
         options = re2.Options()

@@ -53,7 +53,7 @@ _ALIASES: Final = dict(
     nonspacingmark=Mn number=N openpunctuation=Ps other=C otherletter=Lo othernumber=No otherpunctuation=Po othersymbol=So
     paragraphseparator=Zp privateuse=Co punct=P punctuation=P separator=Z spaceseparator=Zs spacingmark=Mc surrogate=Cs
     symbol=S titlecaseletter=Lt unassigned=Cn uppercaseletter=Lu signwriting=SignWriting
-    """.split()  # noqa: SIM905  # a table
+    """.split()  # noqa: SIM905  # easier to read than a list of strings
 )
 _RE2_CLASS_REPLACEMENTS: Final = {
     "Ascii": r"[\x00-\x7f]",

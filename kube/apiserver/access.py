@@ -130,7 +130,7 @@ class AuthnAuthzStack:
         """Starts tasks that reload the authentication and authorization configuration files when they change."""
         if self._authentication.changes is None and self._authorization.changes is None:
             return
-        from kube.apiserver.followed_file import reload_on_change  # noqa: PLC0415  # most servers have no such files
+        from kube.apiserver.followed_file import reload_on_change  # noqa: PLC0415  # lazy import: most servers have no configuration files to reload
 
         clock, metrics = self._clock, self._metrics
         if (issuers := self._authentication.changes) is not None:
@@ -170,8 +170,8 @@ class AuthnAuthzStack:
 
     def _build_authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
         if mode == "Webhook":
-            from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # rarely needed
-            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # lazy import: rarely needed
+            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # lazy import: rarely needed
 
             webhook = next(webhooks)
             reviewer = ReviewWebhookClient(
@@ -199,14 +199,14 @@ class AuthnAuthzStack:
         receives tokens that no other authenticator accepts.
         """
         for config in options.configuration.jwt:
-            from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # imports CEL
+            from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # lazy import: imports CEL
 
             yield OidcAuthenticator(
                 config, options.oidc_signing_algorithms, self._client, get_non_jumping_clock(self._clock)
             )
         if options.webhook is not None:
-            from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator  # noqa: PLC0415  # rarely needed
-            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator  # noqa: PLC0415  # lazy import: rarely needed
+            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # lazy import: rarely needed
 
             reviewer = ReviewWebhookClient(
                 options.webhook, "authentication.k8s.io", "TokenReview", self._client, self._clock

@@ -182,7 +182,7 @@ class ApiServerInstance:
             service_range=options.service_range,
             tuning=options.tuning,
             components={"etcd-0": self._store_check.check, **build_component_checks(options)},
-            prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # the controller is created later, from these stores
+            prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # _service_addresses is assigned later
         )
         stored = self.table.copy()
         self.hidden = frozenset[tuple[str, str, str]]()

@@ -147,7 +147,7 @@ class RequestLog:
         Requests from ``Cluster.client`` are only included if no other client matches. Raises ValueError if no
         request matches.
         """
-        from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
+        from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 
         known, rules = self._needs.copy(), tuple(self._rules)
         if MAX_LOG_ENTRIES in (len(known), len(rules)):

@@ -57,7 +57,7 @@ class SystemClock:
         """Returns the running loop's time or, outside a loop, the host's monotonic clock, which the standard
         loops also use.
         """
-        loop = asyncio._get_running_loop()  # noqa: SLF001  # documented, and does not raise outside a loop
+        loop = asyncio._get_running_loop()  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
         return time.monotonic() if loop is None else loop.time()
 
     async def sleep(self, seconds: float) -> None:

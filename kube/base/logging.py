@@ -94,7 +94,7 @@ class Logger:
 
     def _write(self, method: str, event: str, fields: dict[str, Any]) -> None:
         if self._structured is None:
-            import structlog  # noqa: PLC0415  # slow to import
+            import structlog  # noqa: PLC0415  # lazy import: slow to import
 
             self._structured = structlog.wrap_logger(
                 self._logger,
@@ -141,7 +141,7 @@ def _import_structlog() -> None:
     if is_unknown:
         sys.modules["rich"] = None  # type: ignore[assignment]  # None makes the import fail
     try:
-        import structlog  # noqa: F401, PLC0415  # imported while rich is blocked
+        import structlog  # noqa: F401, PLC0415  # lazy import: keeps structlog from importing rich, which is slow
     finally:
         if is_unknown:
             del sys.modules["rich"]

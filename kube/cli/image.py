@@ -160,7 +160,7 @@ def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
 
 def _run_with_image_store(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
     """Calls ``use`` with the image store and returns the result. Raises CommandError."""
-    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # needs aiohttp, and fcntl, which Windows lacks
+    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # lazy import: needs aiohttp, and fcntl, which Windows lacks
 
     store = ImageStore(folder.expanduser(), **settings)
 

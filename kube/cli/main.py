@@ -96,7 +96,7 @@ class LazyGroup(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if ctx.parent is None and args and args[0] not in (*self._table, *ctx.help_option_names, "--version"):
-            from kube.cli.kubectl import reject_kubectl_command  # noqa: PLC0415  # only needed for unknown commands
+            from kube.cli.kubectl import reject_kubectl_command  # noqa: PLC0415  # lazy import: only needed for unknown commands
 
             reject_kubectl_command(args)
         return super().parse_args(ctx, args)
@@ -129,7 +129,7 @@ def kube() -> None:
 def main() -> None:
     """The console script. A user error prints one line and exits with code 1 or 2, without a traceback."""
     if sys.stdout is None:  # stdout is closed, so occupy descriptor 1 before another file gets it
-        sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # it stays open
+        sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # stdout stays open until the process exits
     try:
         kube.main(prog_name="kube", standalone_mode=False)
     except click.UsageError as error:

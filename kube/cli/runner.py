@@ -59,7 +59,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     descriptors.raise_open_file_limit()
     factory: Callable[[], asyncio.AbstractEventLoop] | None = None
     with suppress(ImportError):
-        import uvloop  # noqa: PLC0415  # not available on Windows
+        import uvloop  # noqa: PLC0415  # lazy import: not available on Windows
 
         factory = uvloop.new_event_loop
     try:

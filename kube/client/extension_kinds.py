@@ -17,7 +17,7 @@ async def discover_extension_resources(client: TypedClient) -> tuple[list[Resour
     for service in (await client.list(APIService)).items:
         if service.spec.service is None or has_only_simulated_backend(service):
             continue
-        from kube.api.remote_resources import resources_from_discovery  # noqa: PLC0415  # few clusters have extension servers
+        from kube.api.remote_resources import resources_from_discovery  # noqa: PLC0415  # lazy import: few clusters have extension servers
 
         group, version = service.spec.group, service.spec.version
         try:

@@ -39,7 +39,7 @@ def _validate_and_copy(obj: T, field_validation: str) -> T:
     if decoded.problems and field_validation == serializer.STRICT:
         raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:
-        from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # rarely needed
+        from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # lazy import: rarely needed
 
         warn_of_unknown_keys(obj)
     return decoded.object

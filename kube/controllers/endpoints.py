@@ -164,8 +164,8 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Divides the number ``most`` into shares in proportion to ``sizes``. Shares are rounded up, so the last
-    shares may be smaller than their proportion.
+    """Splits ``most`` into shares in proportion to ``sizes``. Each share is rounded up, and the last shares
+    get only what is left.
     """
     left, total = most, sum(sizes)
     shares = []

@@ -43,11 +43,11 @@ Step = Literal["keep", "mark", "delete"]
 def choose_cleanup_action(
     secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod], oldest: float
 ) -> Step:
-    """Decides whether to keep, mark or delete a token. ``oldest`` is the start of the clean-up period, in
-    seconds since the epoch.
+    """Decides whether to keep a token, mark it as invalid or delete it. A token that was created or used
+    since ``oldest`` (seconds since the epoch) is kept.
 
-    A token Secret that is missing from its ServiceAccount's ``secrets`` list was created by a user, and is
-    always kept.
+    Tokens that users created are always kept. They are recognized by not being in their ServiceAccount's
+    ``secrets`` list.
     """
     meta, oldest_day = secret.metadata, format_date(oldest)
     created = meta.creation_timestamp

@@ -33,7 +33,7 @@ FINALIZER_ESTIMATE_SECONDS: Final = 15
 """The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
 FIRST_RETRY_SECONDS: Final = 0.25
 """The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
-retry, up to ``estimate / 2 + 1``, where ``estimate`` is the expected time until it is empty.
+retry, up to about half of the estimated time until the namespace is empty.
 """
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
@@ -163,9 +163,9 @@ class NamespaceController:
     workers = 10
 
     def __init__(self, environment: Environment, deletion_delay: float = 0.0) -> None:
-        """``deletion_delay`` is how many seconds to wait before deleting the content of a deleted namespace.
-        The delay lets ``kubectl delete -f`` finish without NotFound errors when a file lists the namespace
-        first.
+        """``deletion_delay`` is the seconds between the deletion of a namespace and the deletion of its
+        content. Without it, ``kubectl delete -f`` could get NotFound errors for objects that a file lists
+        after their namespace.
         """
         self._environment = environment
         self._deletion_delay = deletion_delay

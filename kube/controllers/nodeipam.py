@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. Allocation starts with the ``_open`` subnets from index
-        ``_first``, and uses the rest once those are taken.
+        """``size`` is the total number of subnets. ``_first`` and ``_open`` are the start index and the
+        length of the range of subnets that is allocated first.
         """
         self._first = 0
         if not cluster_cidr:
@@ -112,7 +112,7 @@ def _register_cidr_set_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> Non
         metrics.register_callback(
             f"node_ipam_controller_{name}",
             text,
-            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default argument binds the current read
+            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default argument captures the loop variable
             labels=("clusterCIDR",),
             kind="counter" if name.endswith("_total") else "gauge",
         )
@@ -147,8 +147,8 @@ class NodeIpamController:
         return (Watch(Node, self._track_node_cidrs),)
 
     def _track_node_cidrs(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Records which pod CIDRs are in use when a node changes. This method sees every existing node before
-        the first reconcile, so no CIDR is allocated twice.
+        """Updates the set of used pod CIDRs when a node changes. It is also called for every existing node
+        before the first reconcile, so their CIDRs are never allocated again.
         """
         if new is None:
             if old is not None:

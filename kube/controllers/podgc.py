@@ -107,7 +107,7 @@ class PodGarbageCollector:
         self._started = True
         return (GC,)
 
-    async def reconcile(self, key: str) -> Result:  # noqa: ARG002  # there is only one key
+    async def reconcile(self, key: str) -> Result:  # noqa: ARG002  # this controller has only one work queue key
         pods, rest = self._pods.list(), self._environment.rest
         doomed = {
             pod.metadata.uid: (pod, "terminated")

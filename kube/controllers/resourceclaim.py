@@ -195,8 +195,8 @@ class ResourceClaimController:
         try:
             return await self._find_or_create_claim(user, each)
         except (ApiError, NotYetError) as error:
-            # Upstream's message has the ResourceClaim's name before the colon. That name is empty here,
-            # because it has not been generated yet.
+            # The space before the colon matches upstream's message, which prints the ResourceClaim's still
+            # empty name there.
             which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
             text = f"{type(each).__name__} {each.name}: {which}{error}"
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)

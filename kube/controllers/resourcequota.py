@@ -1,7 +1,7 @@
 """Maintains the usage in the status of ResourceQuotas. Modelled on pkg/controller/resourcequota.
 
-This controller normally just subtracts the usage of deleted objects. Recounting from the cache could miss a
-new object, because the API server adds it to the quota's usage before storing it.
+The API server adds the usage of new objects, and this controller subtracts the usage of deleted ones. It
+rarely recounts from the cache, because a recount misses objects that were admitted but are not stored yet.
 
 A full recount happens only:
 
@@ -178,8 +178,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(resource)
-        # A ResourceClaim generated for a pod's extended resources is counted together with that pod. Its own
-        # share is unknown here, so recount the quota.
+        # The usage of a ResourceClaim that was generated for a pod's extended resources depends on that pod's
+        # usage. The pod is not known here, so schedule a full recount of the quota.
         if extended.resources and extended_resource_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -264,8 +264,8 @@ class ResourceQuotaController:
     def _with_claim_owner_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """Returns ``extended``, the information needed to count extended resources. If the ResourceClaim was
-        generated for a pod, the result also holds that pod's usage.
+        """Returns ``extended`` with the usage of the ResourceClaim's pod added, if the ResourceClaim was
+        generated for that pod's extended resources. Otherwise, returns ``extended`` unchanged.
         """
         name = extended_resource_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

@@ -23,8 +23,8 @@ DESCRIPTION: Final = (
 
 
 def with_root_ca(config_map: ConfigMap, root_ca: str) -> ConfigMap:
-    """Returns the ConfigMap with the correct data, or the same object if it is up to date. A description
-    annotation with different text does not cause an update.
+    """Returns the ConfigMap with the CA bundle and a description annotation. Returns the same object if it
+    already has this bundle and any description.
     """
     metadata, data = config_map.metadata, {DATA_KEY: root_ca}
     if metadata.annotations.get(ANNOTATION) and config_map.data == data:

@@ -18,8 +18,8 @@ does not change the TTL.
 
 
 def select_ttl_boundary_index(step: int, nodes: int) -> int:
-    """Returns the index of the node count range that contains ``nodes``. If two ranges contain it, the one
-    closer to the current index ``step`` is chosen.
+    """Returns the index of the ``_STEPS`` entry for a cluster with ``nodes`` nodes. Where entries overlap,
+    picks the one closest to ``step``, the index currently in use.
     """
     while nodes > _STEPS[step][1]:
         step += 1

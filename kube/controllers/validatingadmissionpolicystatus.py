@@ -58,7 +58,7 @@ def _type_check_policy(
     large and most clusters have no policies.
     """
     import_off_loop("kube.api.admission.type_checking")
-    from kube.api.admission.type_checking import type_check_policy  # noqa: PLC0415  # the CEL compiler is large
+    from kube.api.admission.type_checking import type_check_policy  # noqa: PLC0415  # lazy import: the CEL compiler is large
 
     return type_check_policy(policy, table, crds)
 

@@ -36,8 +36,8 @@ class AddressPool:
         return self._size > 0
 
     def mark_allocated(self, addresses: Collection[str]) -> None:
-        """Marks the addresses that were allocated before this process started as used. The most recent one
-        must come last, because allocation continues after it.
+        """Marks addresses from before this process started as in use. Pass the most recently allocated
+        address last, because allocation continues from there.
         """
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:

@@ -90,8 +90,8 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
     The runtime writes container logs to ``log_directory``, or stores them itself if that is empty. If
     ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
 
-    ``container_names`` is not part of CRI. It is needed only for annotations that refer to a container, so it
-    is empty for a pod without annotations.
+    ``container_names`` is not part of CRI. The simulated runtime uses it to validate annotations that name a
+    container. It is empty for a pod without annotations.
     """
 
     name: str
@@ -166,8 +166,8 @@ class MountPropagation(Enum):
 
 
 class Mount(msgspec.Struct, frozen=True):
-    """Mounts a host file or directory into a container. For an image volume, it mounts the image's directory
-    ``image_sub_path`` instead, always read-only.
+    """A mount of a host file or directory into a container. If ``image`` is set, that image's directory
+    ``image_sub_path`` is mounted instead, always read-only.
     """
 
     container_path: str
@@ -252,7 +252,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class PodStatus(msgspec.Struct, frozen=True, gc=False):
-    """A pod's newest sandbox and its containers, ordered from newest to oldest."""
+    """The status of a pod's newest sandbox and of its containers. ``containers`` is ordered newest first."""
 
     sandbox: PodSandboxStatus | None = None
     containers: tuple[ContainerStatus, ...] = ()

@@ -41,7 +41,7 @@ class UserNamespace(msgspec.Struct, frozen=True):
 class NamespaceOption(msgspec.Struct, frozen=True):
     network: NamespaceMode = NamespaceMode.POD
     pid: NamespaceMode = NamespaceMode.CONTAINER
-    """The PID namespace mode. Always send this field, because CRI would otherwise default to POD."""
+    """The PID namespace mode. It must always be sent to the runtime, because CRI's default is POD, not CONTAINER."""
     ipc: NamespaceMode = NamespaceMode.POD
     target_id: str = ""
     userns_options: UserNamespace = UserNamespace()

@@ -10,10 +10,10 @@ from pathlib import Path
 
 @asynccontextmanager
 async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
-    """Creates a pipe for the reply of a program that daemonizes. Yields the reader and the file descriptor to
-    pass to the program.
+    """Creates a pipe through which a daemon, such as conmon, replies to this process. Yields the reader, and
+    the file descriptor to pass to the daemon.
 
-    The caller must close the descriptor after starting the program, so that the reader sees EOF.
+    The caller must close that descriptor after starting the daemon, or the reader never sees EOF.
     """
     # Use a socket pair instead of a pipe. uvloop closes a pipe's file descriptor twice, and the second close
     # could hit an unrelated file that another thread has just opened.
@@ -27,7 +27,8 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
 
 def connect_unix_socket(path: Path) -> socket.socket:
     """Connects to a SOCK_SEQPACKET Unix socket. Raises OSError."""
-    folder = os.open(path.parent, os.O_PATH)  # use a short path, as socket paths are limited to 107 bytes
+    # connect via /proc/self/fd, as socket paths are limited to 107 bytes
+    folder = os.open(path.parent, os.O_PATH)
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     try:
         connection.connect(f"/proc/self/fd/{folder}/{path.name}")

@@ -60,9 +60,9 @@ if mountpoint -q /sys/fs/cgroup/unified; then
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""A script for cgroup v1 hosts that also have an empty cgroup v2 hierarchy. crun can't start containers while
-that hierarchy is visible, so the script hides it under a tmpfs. The tmpfs also absorbs the files that
-containerd writes there.
+"""A script that hides /sys/fs/cgroup/unified under a tmpfs. Some cgroup v1 hosts mount an empty cgroup v2
+hierarchy there, which keeps crun from starting containers. Files that containerd writes there also end up in
+the tmpfs.
 """
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
@@ -93,8 +93,9 @@ class NodeLinuxNamespaces:
     If ``lasting`` is true, containers keep running after this process exits, until a later process calls
     ``close``. Otherwise the machine stops when this process exits or is killed.
 
-    In rootless mode, each node runs in a user namespace. Pass another node as ``within`` to share its user
-    namespace. Connected nodes must do so, because network devices can't move between user namespaces.
+    Without root, each node runs in a user namespace. Nodes on the same network must share one, because
+    network devices can't move between user namespaces. To share another node's user namespace, pass that node
+    as ``within``.
     """
 
     def __init__(
@@ -241,7 +242,7 @@ class NodeLinuxNamespaces:
             raise NodeCommandError(MACHINE_STOPPED_MESSAGE)
         if "env" not in options:
             options["env"] = {**os.environ, "PATH": get_executable_search_path()}
-        if cwd != "/":  # use `cd`, as nsenter lacks --wdns before util-linux 2.38
+        if cwd != "/":  # nsenter can't set the working directory before util-linux 2.38
             command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
         # List the namespaces instead of passing --all to nsenter, because unprivileged users can't enter a
         # cgroup namespace.

@@ -1,11 +1,11 @@
-"""The init process of a machine (``kube.cri.machine``). It keeps the namespaces alive and opens sockets in
-them for clients.
+"""The init process (PID 1) of a node's Linux namespaces (see ``kube.cri.machine``). It keeps the namespaces
+alive and opens sockets in them for clients.
 
 Clients connect to this process's Unix socket and receive READY. They can then request an open socket by
 giving its family, type, protocol and network namespace.
 
-The process exits on SIGTERM or on the END message. Unless it is ``lasting``, it also exits when the last
-client disconnects. Before exiting, it kills the node's other processes and removes the cgroups.
+The process exits on SIGTERM or SHUTDOWN_MESSAGE. Without the ``lasting`` argument, it also exits when the
+last client disconnects. Before exiting, it kills the node's other processes and removes the cgroups.
 
 Arguments: the node name, the Unix socket path, the node's cgroup, and ``lasting`` or an empty string.
 """
@@ -38,7 +38,7 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     os.umask(0o077)
-    remove_cgroups(cgroup)  # a previous run that was killed may have left them
+    remove_cgroups(cgroup)  # a killed earlier run may have left cgroups behind
     with suppress(PermissionError):
         socket.sethostname(name)
     place = Path(path)
@@ -55,7 +55,8 @@ def main() -> None:
     try:
         _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
-        # The sockets stay open during this cleanup, so clients see EOF only once it is complete.
+        # Keep the client connections open during this cleanup, because clients take EOF to mean that it is
+        # complete.
         _stop_nested_node_init_processes()
         _kill_all_processes()
         remove_cgroups(cgroup)

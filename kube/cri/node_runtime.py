@@ -33,7 +33,7 @@ TEST_CONTAINER_LIMITS: Final = LinuxContainerConfig(
         cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
     )
 )
-"""The resource limits of the container that is run to test whether this host's cgroups can enforce limits."""
+"""The resource limits of the test container, which checks that this host's cgroups work."""
 
 
 class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):

@@ -120,8 +120,8 @@ async def _close_streams(streams: Streams) -> None:
 
 
 def _parse_port(port: int | str) -> int:
-    """Returns the port as a number. Raises ValueError for a port name, because the caller has already
-    resolved all valid names.
+    """Returns the port as a number. The caller has already resolved named ports, so any remaining name is
+    unknown and raises ValueError.
     """
     if isinstance(port, int) or port.isdecimal():
         return int(port)

@@ -118,7 +118,7 @@ async def run_remote_command(channels: SpdyChannels, terminal: Terminal) -> int:
         if terminal.is_tty:
             sizes = await channels.open_channel({"streamtype": "resize"})
             tasks.start(_copy_to_channel(lambda: _next_resize_message(terminal), sizes), name="resize")
-        if typed is not None:  # start last, so large input can't block opening channels
+        if typed is not None:  # send stdin last, as a large input could block opening other channels
             tasks.start(_copy_to_channel(terminal.read, typed), name="stdin")
         status = await read_all(error)
         for output in outputs:

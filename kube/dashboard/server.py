@@ -61,7 +61,7 @@ _HEADERS: Final = (
 _ALLOWED_API_PATHS: Final = re.compile(
     r"/version|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
 )
-"""The API paths that the page may read, in addition to listing any kind except Secrets."""
+"""The API paths that the page may read. It may also list any kind except Secrets."""
 
 
 class PodDiagnosisResponse(msgspec.Struct, frozen=True):

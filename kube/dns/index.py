@@ -45,7 +45,7 @@ class ClusterDNSIndex:
         """The endpoints of each Service, keyed by EndpointSlice name."""
         self._cluster_ips: dict[str, Key] = {}
         self._endpoint_names: dict[str, dict[tuple[Key, str], str]] = {}
-        """Maps each IP to its endpoint host names, keyed by (Service, slice name)."""
+        """Maps each endpoint IP to a dict from (Service, EndpointSlice name) to the endpoint's host name."""
         self._pods: dict[Key, int] = {}
         """Counts the pods for each (namespace, IP). Host-network pods share an IP."""
 

@@ -61,8 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # Bind TCP first, because free ports are scarcer for TCP. With port 0, UDP then uses the same port
-        # number.
+        # Bind TCP first. With port 0, UDP reuses the port number that TCP got, and a UDP port is more likely
+        # to be free.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

@@ -33,13 +33,13 @@ DEFAULT_EVICTION_HARD: Final[Mapping[str, str]] = {
 }
 
 EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi", "imagefs.available": "1Gi"}
-"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts. With percentages,
-pods would be evicted from a mostly full disk that still has plenty of space.
+"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts, because a small
+percentage of a large disk can still be plenty of free space.
 """
 
 
 class ExtraMount(msgspec.Struct, frozen=True):
-    """Makes a path of this host available on a real node, for hostPath and local volumes."""
+    """Mounts a host path into a node that runs real containers, so that hostPath and local volumes can use it."""
 
     node_path: str
     """The path on the node, as volumes refer to it."""
@@ -92,8 +92,8 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     kubelet_version: str = KUBERNETES_GIT_VERSION
     """The kubelet version that the Node reports."""
     described: NodeStatus | None = None
-    """The status from a user-supplied Node. Its addresses, allocatable amounts and nodeInfo fields override
-    those that the kubelet would report.
+    """The status of the Node object from which this node was created, if the user supplied one. The kubelet
+    reports its addresses, allocatable amounts and nodeInfo fields instead of the defaults.
     """
     port: int = 0
     """The port of the kubelet's HTTP server. If it is 0, no server is started, and the kubelet can be reached

@@ -63,7 +63,7 @@ class ChangeTracker:
             self._changed.update(dict.fromkeys(self._services))
 
     def pop_changes(self) -> dict[ServicePortName, VirtualServer | None]:
-        """Returns the virtual servers that changed since the last call."""
+        """Returns the Service ports that changed since the last call. A removed port maps to None."""
         found: dict[ServicePortName, VirtualServer | None] = {}
         for key in self._changed:
             before, now = self._servers.pop(key, {}), self._build_virtual_servers(key)
@@ -75,7 +75,7 @@ class ChangeTracker:
         return found
 
     def all_virtual_servers(self) -> dict[ServicePortName, VirtualServer]:
-        """All virtual servers as of the last call of ``pop_changes``."""
+        """Returns all Service ports with their endpoints, as of the last ``pop_changes`` call."""
         return {name: server for servers in self._servers.values() for name, server in servers.items()}
 
     def _build_virtual_servers(self, key: _Key) -> dict[ServicePortName, VirtualServer]:

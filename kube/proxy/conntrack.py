@@ -20,7 +20,8 @@ _REQUEST, _ACK, _DUMP = 0x1, 0x4, 0x300
 _ERROR, _DONE = 0x2, 0x3
 _NLA_F_NESTED: Final = 0x8000
 
-# Netlink attribute types for a conntrack entry, its tuples, their addresses (by IP version) and their ports.
+# Netlink attribute numbers for the fields of a conntrack entry. The address attributes are keyed by IP
+# version.
 _TUPLE_ORIG, _TUPLE_REPLY, _ID, _FILTER = 1, 2, 12, 25
 _TUPLE_IP, _TUPLE_PROTO = 1, 2
 _IP_SRC, _IP_DST = {4: 1, 6: 3}, {4: 2, 6: 4}
@@ -42,10 +43,11 @@ class ConntrackFlow(NamedTuple):
 def delete_stale_udp_flows(
     netlink: socket.socket, version: int, services: Mapping[Address, Collection[Address]]
 ) -> int:
-    """Deletes the UDP flows to Services whose destination is no longer an endpoint. Returns the number of
-    deleted flows. Raises OSError.
+    """Deletes the conntrack entries of UDP flows to removed endpoints, and returns how many it deleted.
+    Raises OSError.
 
-    A key in ``services`` with an empty IP address is a node port. ``version`` is the IP version.
+    ``services`` maps each Service address to its current endpoints. For a node port, the address has an empty
+    IP. ``version`` is the IP version.
     """
     stale = []
     for flow in _list_udp_flows(netlink, version):

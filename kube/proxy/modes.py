@@ -33,7 +33,7 @@ async def select_proxier_factory(
     """
     if mode != "userspace":
         if sys.platform == "linux":
-            from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
+            from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # lazy import: only Linux can import it
 
             probe = NftablesProxier(network, ProxierSettings(IPV4))
             try:
@@ -62,7 +62,7 @@ async def select_proxier_factory(
 async def remove_proxy_rules(network: NodeNetworkNamespace) -> None:
     """Remove the rules that a kube-proxy has left in the network. Raises ProxierError."""
     if sys.platform == "linux":
-        from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
+        from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # lazy import: only Linux can import it
 
         for family in (IPV4, IPV6):
             proxier = NftablesProxier(network, ProxierSettings(family))

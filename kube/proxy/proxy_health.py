@@ -18,7 +18,7 @@ from kube.proxy.proxy_metrics import ProxyMetrics
 
 HEALTHZ_BIND_ADDRESS: Final = "0.0.0.0:10256"
 STATUS: Final = "127.0.0.1:10249"
-"""The default bind addresses: HEALTH for ``/healthz`` and ``/livez``, STATUS for ``/metrics`` and ``/proxyMode``."""
+"""The default bind address for ``/metrics`` and ``/proxyMode``."""
 HEALTH_TIMEOUT_SECONDS: Final = 60.0
 """How long a change may stay unsynced before kube-proxy counts as unhealthy."""
 _TO_BE_DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"

@@ -71,7 +71,9 @@ class ProxyMetrics:
             for name in ("healthz", "livez")
         }
         self._triggers: dict[tuple[str, str], tuple[str, float]] = {}
-        """Maps each unsynced EndpointSlice to its IP family and its last-change trigger time."""
+        """Maps each unsynced EndpointSlice to its IP family and the time in its ``last-change-trigger-time``
+        annotation.
+        """
         self._ports_without_local: dict[str, set[ServicePortName]] = {
             f"{policy} {version}": set() for policy in ("internal", "external") for version in (IPV4, IPV6)
         }
@@ -104,7 +106,7 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        self._triggers.clear()  # drop the trigger times of EndpointSlices that need no sync
+        self._triggers.clear()  # the remaining EndpointSlice changes needed no sync
         for each in self._pending.values():
             each.set(0)
 

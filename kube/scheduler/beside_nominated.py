@@ -1,4 +1,4 @@
-"""Schedules a pod while taking nominated pods into account.
+"""Schedules a pod while leaving room for nominated pods (those with ``status.nominatedNodeName``).
 
 A nominated pod counts for resource usage and anti-affinity. It can't satisfy another pod's affinity, because
 it may still end up on a different node. Semantics: RunFilterPluginsWithNominatedPods in
@@ -44,8 +44,8 @@ def schedule_with_nominated_pods(
 
 
 def _depends_on_other_pods(pod: Pod) -> bool:
-    """Returns whether the presence of other pods can make this pod fit, through required pod affinity or a
-    hard spread constraint.
+    """Returns whether the pod has required pod affinity or a hard spread constraint. With these, adding other
+    pods can make the pod fit.
     """
     affinity = pod.spec.affinity
     near = affinity.pod_affinity if affinity is not None else None

@@ -31,9 +31,8 @@ class BestNodeTracker:
     def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
-        # Ignore a node that is below the best score, or whose score did not rise. While ``restrict_to_nodes``
-        # is active, the second case is not ignored, because the change may have made an excluded node
-        # eligible.
+        # A node can become a candidate only if it has at least the best score and its score rose. After
+        # ``restrict_to_nodes``, no rise is needed, because an excluded node may have become eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -42,8 +41,8 @@ class BestNodeTracker:
             self._rows = np.append(rows, row)
 
     def restrict_to_nodes(self, rows: Ints) -> None:
-        """Considers only the node indexes in ``rows`` until ``clear_node_restriction`` is called. The caller
-        must have ruled out all nodes with a higher score.
+        """Makes the node indexes in ``rows`` the only candidates until ``clear_node_restriction`` is called.
+        They must be the highest-scoring nodes on which the pod fits.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 

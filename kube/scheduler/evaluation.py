@@ -1,9 +1,8 @@
-"""The filter and score results of all nodes for a set of equivalent pods. They are updated incrementally as
-pods are scheduled.
+"""Caches the filter and score results of all nodes, for pods with the same scheduling requirements.
 
-A new evaluation runs every plugin on all nodes. ``try_apply_cache_changes`` gets the same results by
-rerunning the plugins only on the changed nodes. It reruns a plugin on all nodes if the plugin reports that
-other nodes are affected.
+The results are first computed by running every plugin on all nodes. After that, ``try_apply_cache_changes``
+reruns the plugins only on the nodes that changed. A plugin is rerun on all nodes if it reports that a change
+affects other nodes too.
 """
 
 import random
@@ -77,7 +76,7 @@ class NodeFilterScoreResults:
 
     @property
     def total(self) -> Ints:
-        """The weighted score of each node, or REJECTED if the pod does not fit there."""
+        """The weighted score of each node, or ``REJECTED_NODE_SCORE`` if the pod does not fit there."""
         self._recompute_if_stale()
         return self._total
 
@@ -138,19 +137,17 @@ class NodeFilterScoreResults:
     # Evaluating all nodes
 
     def _evaluate_all_nodes(self) -> None:
-        """Recomputes the filter and score results of all nodes, for the plugins that depend on a node's
-        pods.
-        """
+        """Reruns on all nodes the filter and score plugins whose results depend on already assigned pods."""
         self._row_fits = fits = self._static_fits.copy()
         self._exclude_rejected_nodes(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes, or is None if a node's score depends on which other nodes are
-        feasible.
+        """Tracks the highest-scoring nodes. None if scores depend on which other nodes are feasible.
 
-        With this tracker, filters that count pods across nodes are run only on the node that it picks.
+        The tracker saves work: filters that count pods across nodes then need to check only the node that it
+        picks.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
@@ -247,7 +244,8 @@ class NodeFilterScoreResults:
         """Re-evaluates the node at index ``row``. Returns whether the total scores of all nodes must be
         recomputed.
 
-        Pass ``reaches_far`` if the plugins that count pods across nodes will be rerun on all nodes anyway.
+        If ``reaches_far`` is true, the filters that count pods across nodes are skipped, because the caller
+        will rerun them on all nodes.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

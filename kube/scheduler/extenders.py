@@ -19,7 +19,9 @@ from kube.scheduler.framework.status import MAX_NODE_SCORE, Status, unresolvable
 from kube.scheduler.preemption.candidates import PreemptionCandidate
 
 NAME: Final = "Extender"
-"""The plugin name under which extender rejections are recorded. Any event may requeue such a pod."""
+"""The plugin name to record when an extender rejects a pod. Any cluster event may requeue a pod that an
+extender rejected.
+"""
 MAX_PRIORITY: Final = 10
 """The highest score that an extender gives."""
 

@@ -156,7 +156,7 @@ class GangSchedulingCycle:
             tried = self._try_schedule_gang_members(waiting)
             self._nominations.assume_nominations_pod_must_respect(
                 pod
-            )  # trying the pods may have removed nominated pods from the cache
+            )  # the trial run may have removed them from the cache
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -176,7 +176,7 @@ class GangSchedulingCycle:
                 found.why = f"{found.why}, {status.message}"
             if room is not None:
                 found.victims = room.victims
-                return room  # type: ignore[no-any-return]  # plugins may come from other programs
+                return room  # type: ignore[no-any-return]  # the result of a user's plugin is untyped
         # Preemption failed, so restore the pods' earlier nominations. The failure handler needs them in order
         # to clear each pod's nominatedNodeName.
         self._nominate(waiting, held)

@@ -39,7 +39,9 @@ class Nominations:
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """Only nominated pods with at least this priority are in the scheduler cache. None means no minimum."""
+        """The lowest priority of the nominated pods that are counted in the scheduler cache. None means that
+        all are counted.
+        """
         self._own = ""
         """The UID of the pod whose own nomination is currently excluded from the cache."""
 
@@ -102,9 +104,9 @@ class Nominations:
             self._assume_nominations_from_priority(max(self._by_priority) + 1)
 
     def _restore_last_pod_own_nomination(self) -> None:
-        """Restores the nomination that was hidden while its own pod was being scheduled.
-        ``_assume_nominations_from_priority`` needs this, because it assumes that all nominations of one priority are
-        added to the cache or removed together.
+        """Undoes the exclusion of the last scheduled pod's own nomination from the cache. Call this before
+        ``_assume_nominations_from_priority``, which expects the nominations of one priority to be either all
+        in the cache or all out of it.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]

@@ -1,6 +1,4 @@
-"""Re-evaluates a single node after its pods change. Nodes with the same resource amounts share one cached
-result.
-"""
+"""Recomputes one node's score after its pods change. Nodes with equal capacity and usage share a cached score."""
 
 from collections.abc import Sequence
 from operator import itemgetter
@@ -42,7 +40,7 @@ class NodeScoreCache:
         self._known: LruCache[tuple[int, ...], int] = LruCache(_CACHE_SIZE)
 
     def get_score(self, row: int) -> int:
-        """The sum of the weighted scores, or REJECTED if the pod does not fit."""
+        """Returns the node's total weighted score, or ``REJECTED_NODE_SCORE`` if the pod does not fit."""
         if self._amounts is None:
             return self._filter_and_score_node(row)
         amounts = tuple(map(itemgetter(row), self._amounts))

@@ -70,8 +70,9 @@ class Scheduler:
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
-        """``lister`` gives plugins the caches of other kinds, which are empty by default. ``backoff`` is the
-        initial and maximum back-off in seconds. ``environment`` holds additional ``FrameworkHandle`` fields.
+        """``lister`` takes a kind and returns the cached objects of that kind, for plugins to read. By
+        default there are none. ``backoff`` is the initial and maximum back-off in seconds. ``environment``
+        holds additional ``FrameworkHandle`` fields.
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
@@ -163,7 +164,7 @@ class Scheduler:
         self, asked: ConsultExtendersInstruction, clock: Callable[[], float]
     ) -> Decision | None:
         """Schedules a pod with the extenders. Returns None if the pod left the queue in the meantime."""
-        from kube.scheduler.extended_cycle import ExtenderSchedulingCycle  # noqa: PLC0415  # few schedulers have extenders
+        from kube.scheduler.extended_cycle import ExtenderSchedulingCycle  # noqa: PLC0415  # lazy import: few schedulers have extenders
 
         assert self.extenders is not None
         queued, pod, uid = asked.queued, asked.pod, asked.pod.metadata.uid
@@ -219,10 +220,10 @@ class Scheduler:
     def on_bind_failed(
         self, bind: BindPodInstruction, status: Status, now: float, error: Exception | None = None
     ) -> SchedulingFailureReport | None:
-        """Removes the assumed pod from the cache and requeues it. Returns None if the pod was deleted or is
-        already bound.
+        """Handles a failed binding: removes the assumed pod from the cache and requeues it. Returns None if
+        the pod was deleted or is already bound.
 
-        If the binding may have succeeded anyway, the pod's resources stay reserved and the next attempt
+        If it is unknown whether the binding took effect, the pod stays in the cache, and the next attempt
         repeats the binding.
         """
         uid, queued = bind.pod.metadata.uid, bind.queued
@@ -244,8 +245,8 @@ class Scheduler:
         return failed
 
     def prepare_pod_for_explain(self, pod: Pod) -> Pod:
-        """Prepares for ``explain`` by letting the plugins request their listers. Returns the pod with API
-        defaults applied, because it may not come from the API server.
+        """Call this before ``explain``, so that the plugins can request the listers that they need for this
+        pod. Returns the pod with API defaults applied, because a user-supplied pod may lack them.
 
         Raises LookupError for a pod of another scheduler.
         """
@@ -262,7 +263,8 @@ class Scheduler:
         cycle = self.cycles[pod.spec.scheduler_name]
         self.nominations.assume_nominations_pod_must_respect(pod)
         try:
-            self._pre_enqueue(pod)  # ignore a rejection, which does not affect which nodes fit
+            # the result is ignored, because gating the pod does not change which nodes fit
+            self._pre_enqueue(pod)
             return cycle.explain(pod)
         except Exception as error:  # noqa: BLE001  # a plugin error becomes the explanation
             weights = cycle.framework.weights

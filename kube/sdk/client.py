@@ -138,7 +138,7 @@ class Client(ObjectClient):
 
     async def version(self) -> dict[str, str]:
         """Returns the server's /version response, which includes ``major``, ``minor`` and ``gitVersion``."""
-        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # rarely needed
+        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # lazy import: rarely needed
 
         try:
             page = await self._read_path("/version")

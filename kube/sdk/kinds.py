@@ -53,7 +53,7 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Run discovery for the built-in API groups last. It finds new kinds there only if the server is newer
+        # Discover custom API groups first. The built-in groups have unknown kinds only if the server is newer
         # than this client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):

@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""Decodes a manifest item into (typed object, unknown-field error or None). Raise the error only if the
-server also rejects the fields.
+"""Decodes a manifest item into (typed object, error or None). The error reports unknown fields. The caller
+should raise it only if the server rejects those fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
@@ -58,8 +58,8 @@ async def validate_and_write_items(
         obj, unknown = (None, None) if item.type in defined else await decode(item)
         checked.append(obj)
         if unknown is not None:
-            # Use a dry run to ask the server about the unknown fields. Ignore its other errors, which may be
-            # spurious: the manifest may not have created the object's namespace yet.
+            # Send a dry run to see whether the server rejects the unknown fields too. Ignore any other error,
+            # because the object's namespace, for example, may not have been created yet.
             with translate_unknown_field_error(unknown, suppress_others=True):
                 await write(item, obj, True)
         if isinstance(obj, CustomResourceDefinition) and not dry_run:

@@ -67,7 +67,7 @@ class ObjectClient(TypedClient):
         client's transport.
         """
         other = copy(self)
-        other.transport, other._field_manager = transport, name  # noqa: SLF001  # same class
+        other.transport, other._field_manager = transport, name  # noqa: SLF001  # accesses another instance of this class
         return other
 
     # Reading
@@ -298,7 +298,7 @@ class ObjectClient(TypedClient):
         """Evicts a pod, given as an object or by name. Raises ApiError (429) if a PodDisruptionBudget forbids
         the eviction.
         """
-        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # rarely needed
+        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # lazy import: rarely needed
 
         resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(name), "", namespace)
         if resource.type is not Pod:

@@ -14,8 +14,8 @@ from kube.sdk.client import Client
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
 WatchPredicate = Callable[[Any, Any], object]
-"""A function of (the controller's object, a changed object of a watched kind). It returns whether the change
-should trigger a reconcile of the first object.
+"""Takes an object that the controller manages and a watched object that has changed. Returns whether the
+managed object should be reconciled.
 """
 
 _LOG: Final = get_logger(USER)

@@ -68,8 +68,8 @@ class WaitCondition:
 
 
 def _is_ready(obj: Any) -> bool:
-    """Returns whether the object is ready: a workload once it is rolled out, a kind without a status once it
-    exists. Raises ValueError for kinds with no readiness rule.
+    """Returns whether the object is ready. A workload is ready once it is rolled out. An object whose kind
+    has no status is always ready. Raises ValueError for kinds with no readiness rule.
     """
     if isinstance(obj, CustomObject):
         return has_condition("Ready")(obj)

@@ -123,7 +123,9 @@ async def apply_setup_manifests(
 
 
 async def _create_missing_namespaces(client: Client, objects: Sequence[Json], notes: list[str]) -> None:
-    """Many projects create their namespace in a separate step of ``make deploy``."""
+    """Creates the namespaces that the objects use but don't define. Many projects create theirs in a separate
+    step of ``make deploy``.
+    """
     existing = {each.metadata.name for each in (await client.list(Namespace)).items}
     if missing := sorted(installation.undeclared_namespaces(objects) - existing):
         for name in missing:

@@ -28,8 +28,9 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """The operator's pod in one trial. ``cluster`` returns the trial's cluster. That cluster's image rules
-    must include ``self.rule``, which replaces the operator's container with a placeholder.
+    """The operator's pod in one trial. ``cluster`` returns the trial's cluster. The caller must configure
+    that cluster with the ``ImageRule`` in ``self.rule``, which replaces the operator's container with a
+    placeholder.
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
@@ -66,8 +67,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. Restoring a cluster snapshot restarts
-    every container that runs real code.
+    """Returns whether all containers have restarted and are ready. A restart is expected, because each trial
+    restores a cluster snapshot, which restarts every container that is not simulated.
     """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 

@@ -67,7 +67,9 @@ async def load_sample_resource_tests(
 async def _create_missing_storage_classes(
     client: Client, samples: Sequence[SampleCustomResource], notes: list[str]
 ) -> None:
-    """Samples often name a StorageClass of their author's cluster, without which their pods never start."""
+    """Creates the StorageClasses that the samples name but the cluster lacks. Without them, the samples' pods
+    would never start.
+    """
     named = {*iter_storage_class_names([each.manifest for each in samples])}
     if missing := sorted(named - {each.metadata.name for each in (await client.list(StorageClass)).items}):
         for name in missing:

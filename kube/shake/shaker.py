@@ -149,8 +149,8 @@ class FaultTrialRunner:
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
         """Reports each RBAC denial in a failed baseline run as a finding.
 
-        Also records that no fault was tried. That makes the command fail even if the user has accepted these
-        findings as known.
+        Also marks all faults as "not reached", so that ``kube shake`` fails even if the user has accepted the
+        denials as known findings.
         """
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -174,7 +174,9 @@ class FaultTrialRunner:
                 return False
             try:
                 faults = self._choose_faults()
-            except ShakeSetupError:  # the operator has changed nothing yet, but may do so in the longer run
+            except (
+                ShakeSetupError
+            ):  # the operator wrote nothing in the short runs, but may in the extended run
                 self._discard_short_baseline_runs((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -224,8 +226,8 @@ class FaultTrialRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # The server or the operator rejected the spec change. This can't be predicted when the trials
-                # are planned.
+                # "not run" means that the server or the operator rejected the spec change, so remove the
+                # trial from the plan.
                 if verdict == "not run":
                     skipped.add(str(fault))
                     self.result.planned -= 1
@@ -286,7 +288,7 @@ class FaultTrialRunner:
         async with self._open_trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
-                pass  # the verdict is already known; this run only recreates the state
+                pass  # the verdict was computed above; this run only prepares the cluster for ``then``
             elif fault.action == "rbac":
                 verdict = self._evaluate_rbac_denial(fault, run)
             elif run.fault_at is None:
@@ -383,8 +385,8 @@ class FaultTrialRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Changes that add a field missing from the sample are tried last. The others alternate with the
-        # faults, so that a short budget covers both.
+        # Alternate the RBAC and spec-change trials with the fault trials, so that a short time budget covers
+        # both. Spec changes that add a new field to the sample go last.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
@@ -431,8 +433,8 @@ class FaultTrialRunner:
     async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Runs the test and returns (error, recorded run). The caller raises the error if the run was
-        required to pass but failed.
+        """Runs the test and returns (error, recorded run). The error is built even if the run passed. The
+        caller raises it if a fault-free run has failed.
 
         The run is retried if the operator lost its Lease, which can happen when the host stalls.
         """
@@ -456,9 +458,9 @@ class FaultTrialRunner:
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
-        """Evaluates a spec change to a sample. Any differences must be confirmed by a second experiment. That
-        experiment waits longer for the operator, and also reveals which fields vary between identical
-        objects.
+        """Returns the verdict for a change to a sample's spec. If the first test of the change shows new
+        differences, it is repeated to confirm them. The repetition waits longer for the operator, and also
+        reveals which fields vary from run to run.
         """
         oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):

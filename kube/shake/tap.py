@@ -45,8 +45,8 @@ T = TypeVar("T")
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
-"""A request for an object with this name marks a checkpoint in the test. The request blocks until the cluster
-state has been recorded.
+"""A test can request an object with this name to have the cluster state recorded at that point. The request
+blocks until the recording is done.
 """
 _RESOURCE_VERSION_PATTERN: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
@@ -187,8 +187,8 @@ class RequestInterceptor:
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # Also count a write by the test that is still in flight, because the operator may react to it before
-        # the test gets the response.
+        # ``step`` is the number of changes that the test has made. Include a write that is still in flight,
+        # because the operator may react to it before the test gets the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -234,8 +234,9 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # RBAC has allowed this request, so a 403 here normally comes from admission. Only "not currently
-            # held" is an RBAC denial: it comes from the privilege escalation check.
+            # Don't report this 403 as a missing permission: the request has passed RBAC, so admission
+            # probably rejected it. The exception is RBAC's privilege escalation check, whose message says
+            # "not currently held".
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
@@ -321,8 +322,8 @@ class RequestInterceptor:
         if old is None or write.created:
             return write
         fields = tuple(format_path(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))
-        # Treat a write to a terminating object as a change. If the write removes the last finalizer, the
-        # response may show the object unchanged.
+        # Always count a write to a terminating object as a change. Removing the last finalizer deletes the
+        # object, but the response may show it unchanged.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
@@ -378,8 +379,8 @@ class RequestInterceptor:
         """Delivers the withheld events of one kind, or of all kinds. For the ``hide`` fault, drops the events
         and expires the watches instead.
         """
-        # Start with the kinds that the test writes, so that the operator always sees a new spec before it
-        # sees new child objects.
+        # Deliver events first for the kinds that the test writes. The operator then sees a custom resource's
+        # new spec before it sees the resulting child objects.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
         held = [(each, cast("InterceptedWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):

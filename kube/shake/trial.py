@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # Serving HTTPS makes the cluster create 50 more objects. Listen even while preparing the snapshot that
-    # trials start from, so that they need not create and compare those objects each time.
+    # Serving HTTPS makes the cluster create 50 more objects. Serve it in the cluster that is snapshotted for
+    # the trials too, so that those objects are created once and not in every trial.
     if settings.uses_external_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -209,8 +209,8 @@ class FaultInjectionTrial:
     async def run(self, number: int = 0) -> RecordedRun:
         """Runs the trial. Raises ShakeSetupError if a program can't be started.
 
-        ``number`` dummy writes come first, so that each baseline run gets different resourceVersions. Fields
-        derived from a resourceVersion then vary between those runs and are ignored.
+        First makes ``number`` dummy writes, so that resourceVersions differ between the baseline runs. Fields
+        derived from a resourceVersion are then recognized as varying, and are ignored in comparisons.
         """
         for _ in range(number):
             await bump_resource_version(
@@ -232,8 +232,8 @@ class FaultInjectionTrial:
             self._injection.end_fault()
             self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
-            # A deletion that is blocked at a checkpoint stays blocked, so that a replay shows the cluster
-            # state at that checkpoint.
+            # If the test is blocked on a delete request, leave it blocked, so that a replay shows the cluster
+            # as it was before the deletion.
             await self.test.stop()
 
     def _observe_operator_and_test(self) -> OperatorAndTestStatus:

@@ -1,4 +1,4 @@
-"""Scripts for simulated nodes and pods, and an event loop that runs on virtual time.
+"""Settings for how simulated nodes and pods behave, and an event loop that runs on virtual time.
 
 On this loop, a run depends only on its seed, not on host speed or PYTHONHASHSEED. The ``scenario`` package
 uses the loop to run users' workloads for ``kube simulate``.

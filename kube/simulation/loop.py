@@ -161,10 +161,10 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
             due.append(heappop(timers)[2])
         for _ in range(len(due)):
             handle = due.popleft()
-            if handle._cancelled:  # noqa: SLF001  # the loop owns its handles
+            if handle._cancelled:  # noqa: SLF001  # an event loop may use the internals of its handles
                 continue
             try:
-                handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # the loop owns its handles
+                handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # an event loop may use the internals of its handles
             except (SystemExit, KeyboardInterrupt):
                 raise
             except BaseException as error:  # noqa: BLE001  # same handling as in the standard loop
@@ -189,7 +189,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
         """Behaves like ``call_soon``. Raises UnsupportedIOError if called from another thread."""
-        if asyncio._get_running_loop() is not self:  # noqa: SLF001  # documented, and does not raise outside a loop
+        if asyncio._get_running_loop() is not self:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
             raise UnsupportedIOError("a thread called into the simulation")
         return self.call_soon(callback, *args, context=context)
 

@@ -249,8 +249,8 @@ class StateMachine:
     def _validate_txn_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
         """Validates the puts of a txn. ``deleted`` holds the keys that earlier operations of the txn delete.
 
-        A put with ``ignore_value`` or ``ignore_lease`` is rejected for such a key. etcd detects this case too
-        late and crashes.
+        A put with ``ignore_value`` or ``ignore_lease`` on a deleted key raises KeyNotFoundError. Real etcd
+        crashes in this case.
         """
         for op in plan.ops:
             if isinstance(op, Put):

@@ -51,9 +51,13 @@ WATCHES_PER_ITERATION = 256
 ``mvcc.watchable``).
 """
 MAX_BYTES_IN_FLIGHT = 128 << 20
-"""New requests block while the uncommitted requests total this many bytes. This also bounds the leader's mailbox."""
+"""New requests wait while the uncommitted requests add up to at least this many bytes. This also limits the
+size of the leader's input queue.
+"""
 HASH_PAUSE = 0.02
-"""Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's time."""
+"""Seconds to pause between hashing steps in a corruption check, so that the check uses only about 10% of the
+event loop's time.
+"""
 
 
 def reject_input_when_stopped(_: Input) -> bool:
@@ -121,7 +125,9 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """The futures of callers that wait for a leader change or for the next check for timed-out requests."""
+        """One future for each caller that is waiting for a leader change. They are also woken by each
+        periodic timeout check.
+        """
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
         self._closed = False
@@ -246,8 +252,8 @@ class StoreFrontend(MemberObserver, ABC):
         leader = self._leader.member if self._leader is not None else None
         for proposal in proposals:
             if leader is not None and proposal.owner is leader and leader.raft.role is Role.LEADER:
-                # The leader is stepping down or has too many uncommitted bytes. The proposal is retried after
-                # a leader change, or at the next check for timed-out requests.
+                # The leader itself dropped the proposal, because it is stepping down or has too many
+                # uncommitted bytes. Retry after a leader change or at the next periodic timeout check.
                 proposal.owner = None
                 self._unsent.append(proposal)
             else:
@@ -324,9 +330,7 @@ class StoreFrontend(MemberObserver, ABC):
                 self._submit(proposal)
 
     def _require_disk_space(self, directory: "StoreDirectory", size: int) -> None:
-        """Raises DiskFullError if a majority of the members can't write ``size`` more bytes, because their
-        disks are full.
-        """
+        """Raises DiskFullError if too few members have disk space to commit a request of ``size`` bytes."""
         voters = self.voters
         full = 0
         for id_, storage in directory.storages.items():
@@ -465,7 +469,8 @@ class StoreFrontend(MemberObserver, ABC):
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
-                # A proposal without a term was never accepted by a leader, so it will never be applied.
+                # ``term`` is 0 if no leader accepted the proposal. NoLeaderError then tells the caller that
+                # it will never be applied.
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()

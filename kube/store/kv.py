@@ -82,8 +82,8 @@ class Event(msgspec.Struct, frozen=True):
     prev_kv: KeyValue | None = None
     """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
-    """The object that the writer attached to the put. Only watches in the writer's process get it, and not
-    when they replay history.
+    """An arbitrary object that the writer attached to the put. It is set only on live events in the writer's
+    process, not on events replayed from history.
     """
 
     @property
@@ -194,8 +194,8 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
     ignore_lease: bool = False
     """Whether to keep the current lease, in which case the key must exist."""
     note: object | None = None
-    """An object that in-process watches receive with the event. The store drops it once the event is
-    dispatched or the request has failed, and never writes it to the log.
+    """An arbitrary object to pass to in-process watches along with this put's event. It is never written to
+    the log, and is dropped once the event is dispatched or the request has failed.
     """
 
 

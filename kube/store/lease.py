@@ -17,7 +17,7 @@ from kube.store.errors import LeaseExistsError, LeaseNotFoundError, LeaseTTLTooL
 MAX_TTL = 9_000_000_000
 """The maximum TTL in seconds (etcd's MaxLeaseTTL)."""
 REVOKE_RETRY = 3.0
-"""An expired lease that still exists after this many seconds is reported again (expiredLeaseRetryInterval)."""
+"""Seconds to wait before trying again to revoke an expired lease (etcd's expiredLeaseRetryInterval)."""
 _STALE_HEAP_SLACK = 1024
 """The number of stale heap entries that is always tolerated before the heap is rebuilt."""
 
@@ -57,8 +57,8 @@ class Lessor:
         self._due: list[tuple[float, int]] = []
         """A heap of (time of the next expiry check, lease ID) pairs.
 
-        Renewing a lease does not update the heap. The check finds that the lease was renewed, and schedules a
-        new check. The entry of a revoked lease is ignored, even if its ID is granted again.
+        Renewing or revoking a lease does not update the heap. When an entry comes due, it is rescheduled if
+        the lease was renewed, and ignored if the lease was revoked.
         """
 
     def __len__(self) -> int:

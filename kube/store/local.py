@@ -206,8 +206,8 @@ class LocalStore(RangeReader):
     # ---- leases
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
-        # Raise the TTL to the minimum before proposing the grant. If each member applied its own minimum,
-        # members with different election timeouts would disagree.
+        # Enforce the minimum TTL here rather than when the entry is applied. The minimum depends on the
+        # election timeout, which may differ between members.
         ttl = max(ttl, minimum_lease_ttl(self._config.tick * self._config.election_ticks))
         while True:
             request = LeaseGrantRequest(lease or self._rng.getrandbits(63) or 1, ttl)

@@ -1,9 +1,9 @@
 """One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``handle`` takes inputs and processes each resulting Raft Ready: persist, send, apply. It never blocks. If it
-needs a disk sync or must restore a large snapshot, it stops in the middle of a Ready and returns True. The
+``Member.handle`` feeds inputs to Raft and does the resulting work (a Raft ``Ready``): persist, send, apply.
+It never blocks. If it needs a disk sync or must restore a large snapshot, it pauses and returns True. The
 caller (``kube.actors.store_member``) then awaits ``fsync_and_resume_member``. Inputs that arrive meanwhile
-are passed in together afterwards, so that they share the next disk sync.
+are handled as one batch, so that they share the next disk sync.
 """
 
 import asyncio
@@ -138,8 +138,8 @@ class MemberObserver(Protocol):
         return
 
     def on_reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
-        """Called when the member can serve the reads that were requested through ``node.read_index`` with
-        these contexts.
+        """Called when the member can serve linearizable reads that were waiting. ``contexts`` are their IDs,
+        as passed to ``node.read_index``.
         """
         return
 
@@ -151,7 +151,7 @@ def _is_large_snapshot(snapshot: Snapshot) -> bool:
 
 
 def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
-    """Returns the entries of ``committed`` whose index is lower than that of ``entries[0]``."""
+    """Returns the committed entries that precede the new ``entries`` in the log, and so are already on disk."""
     if not entries or not committed or committed[-1].index < entries[0].index:
         return committed
     return committed[: max(0, entries[0].index - committed[0].index)]
@@ -350,7 +350,8 @@ class Member:
             self._observer.on_snapshot_installed(self)
         if self.machine.members is not self._members:
             before, self._members = self._members, self.machine.members
-            # Restoring a snapshot replaces the member table even if it is unchanged.
+            # Compare by value, because restoring a snapshot creates a new table even if the members are the
+            # same.
             if before != self._members:
                 self._observer.on_members_changed(self)
         watches = self.machine.watches
@@ -441,10 +442,10 @@ class Member:
             self._compact_log()
 
     def _process_raft_ready_before_fsync(self, ready: Ready) -> None:
-        """Starts processing a Ready that needs a sync, doing the work that doesn't depend on the sync.
+        """Does the part of a Ready's work that need not wait for the disk sync.
 
-        A leader sends its appends now, so that followers write in parallel. Committed entries that are
-        already on disk are applied.
+        A leader sends its new entries now, so that followers write them in parallel. Committed entries that
+        are already on disk are applied.
         """
         self._ready, self.unsettled = ready, True
         if ready.early:
@@ -507,8 +508,8 @@ class Member:
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
-            # These proposals have not received their results yet. Put them back, so that the next member to
-            # apply these entries completes them.
+            # The clients have not received these results yet. Make the proposals pending again, so that
+            # another member can respond when it applies the same entries.
             proposals.restore_pending_proposals(proposal for proposal, _ in results)
             raise
         return results

@@ -29,11 +29,11 @@ LEARNER_READY_FRACTION = 0.9
 
 
 class MemberTable(msgspec.Struct, frozen=True):
-    """``members`` is sorted by ID. ``removed`` holds the sorted IDs of removed members, which can't be
+    """The store's members, sorted by ID. ``removed`` holds the sorted IDs of former members, which can't be
     reused.
 
-    The ``context`` of a ConfChange holds a MemberInfo for each added or updated member. An ADD_NODE change
-    without a MemberInfo promotes a learner to a voter.
+    The table is changed by ConfChange entries, whose ``context`` holds a MemberInfo for each added or updated
+    member. An ADD_NODE change without a MemberInfo promotes a learner to a voter.
     """
 
     members: tuple[MemberInfo, ...] = ()
@@ -125,7 +125,7 @@ class MemberTable(msgspec.Struct, frozen=True):
     def _with_member_replaced(self, info: MemberInfo) -> "MemberTable":
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
-    # ---- quorum checks for membership changes (voters that never started also count toward the cluster size)
+    # ---- checks that a membership change keeps quorum
 
     def can_add_voter(self) -> bool:
         """Returns whether the voters that have started would still form a quorum after a new voter is added.

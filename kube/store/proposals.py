@@ -20,10 +20,11 @@ from kube.store.requests import Request
 
 
 class PendingProposal(msgspec.Struct, eq=False):
-    """A request that is waiting to be applied. Only the member ``owner`` may append it to the log, and
-    ``term`` is 0 until then.
+    """A request that is waiting to be applied.
 
-    ``deadline`` is not a time, but a count of the store's periodic timeout checks.
+    - ``owner``: the only member that may append the request to the log.
+    - ``term``: the term of the request's log entry, or 0 until it is appended.
+    - ``deadline``: when it times out, counted in the store's periodic timeout checks.
     """
 
     request: Request | ConfChange

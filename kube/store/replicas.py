@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""How many log entries a follower may lag behind the leader (Raft's ``Config.thrifty``). Any follower may lag
-in applying entries. One that is not needed for a quorum may also lag in receiving them.
+"""How many log entries a follower may lag behind the leader (Raft's ``Config.thrifty``). Followers apply
+entries in batches of this size, and those not needed for a quorum also receive them in batches.
 
 This saves updating every follower for every entry. It is safe because all members run in one process and fail
 together.
 """
 CATCH_UP_SECONDS = 8.0
-"""Lagging followers get their missing entries once the leader has been idle for this many seconds. With a
-data directory, they get them after this long even if the leader is busy.
+"""Seconds until lagging followers are brought up to date. In an in-memory store, each new write restarts this
+delay.
 
 A shorter delay would wake the followers for every kubelet heartbeat.
 """
@@ -133,7 +133,7 @@ class InProcessFrontend(StoreFrontend):
         if self._leader is not None:
             self._submit_unsent_proposals()
 
-    def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
+    def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # the same action applies to every member
         self._share_kv_objects_with_followers()
 
     def _share_kv_objects_with_followers(self) -> None:
@@ -152,11 +152,12 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_raft_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
-        """Returns False to pause this member's election timer while slow disks hold up the store. That is the
-        case if another member leads and is waiting for its disk, or if too few members for a quorum are free
-        of such a wait.
+        """Returns whether a tick should advance this member's election timer. The timer is paused in two
+        cases:
+        - The leader is another member and is waiting for its disk.
+        - So many members are waiting for their disks that the rest can't form a quorum.
 
-        An election would not help, because a new leader would wait for the same disks.
+        An election would not help then, because a new leader would wait for the same disks.
         """
         if self.directory is None:
             return True

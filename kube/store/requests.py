@@ -216,10 +216,10 @@ def _validate_txn_ops(txn: Txn, max_ops: int) -> None:
 def _collect_non_conflicting_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
     """Returns the keys that a txn branch puts and the ranges that it deletes, including those of nested txns.
 
-    Like etcd, raises DuplicateKeyError if a key is put twice, or is both put and deleted. Two kinds of delete
-    are exempt, and the last write wins:
-    - a delete in a nested txn, if the put is in an earlier sibling txn
-    - a delete that ends with ``ALL_KEYS_END``
+    Like etcd, raises DuplicateKeyError if a key is put twice, or is both put and deleted. A put and a delete
+    may overlap in two cases, in which the last write wins:
+    - They are in sibling nested txns, and the put comes first.
+    - The deleted range is open-ended (``ALL_KEYS_END``).
     """
     deleted = KeyRanges()
     own: dict[bytes, None] = {}

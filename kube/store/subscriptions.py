@@ -54,7 +54,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """The number of periodic idle checks (``send_bookmarks_to_idle_watches``) since the last batch was delivered."""
+        """How many times ``send_bookmarks_to_idle_watches`` has run since this watch last received a batch."""
         self.over = False
         self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
@@ -175,8 +175,8 @@ class BufferedWatchStream(SinkWatchHandle):
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
-            # Don't count past events toward the byte limit. They come in batches of limited size, before the
-            # reader has had a chance to consume them.
+            # Don't count replayed history toward the byte limit. It arrives before the reader can consume it,
+            # so it does not mean that the reader is slow.
             if not self._subscription.is_catching_up:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():

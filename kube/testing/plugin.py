@@ -74,7 +74,7 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``KubeServer``.
     """
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     with (
         KubeServer(**_get_cluster_settings(request, kube_snapshot)) as server,
@@ -105,11 +105,11 @@ async def kube_cluster(
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
-    from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # lazy, to keep pytest startup fast
-    from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+    from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     def describe_unready_workloads() -> str:
-        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # needed only when a test fails
+        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # lazy import: needed only when a test fails
 
         return loop.run_until_complete(describe_unready_objects(cluster.client, cluster.client.logs))
 
@@ -132,7 +132,7 @@ async def kube_cluster(
 @pytest.fixture(scope="session")
 def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
     """The path of a kubeconfig for a shared cluster that serves HTTPS until the test session ends."""
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     with KubeServer() as server:
         _register_failure_report(request, server.report)
@@ -152,7 +152,7 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
     """A factory for snapshots. ``kube_prepare("shop", install, nodes=3)`` returns a snapshot of a
     ``KubeServer`` taken after ``install(server)``.
     """
-    from kube.testing.prepare import Prepare  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.testing.prepare import Prepare  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     own = tmp_path_factory.getbasetemp()
     return Prepare(

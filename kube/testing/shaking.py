@@ -32,15 +32,17 @@ def shake(
     """Runs the test against the operator with one fault at a time, as ``kube shake`` does. This call blocks.
 
     ``operator`` and ``test`` are each a shell command line, an argument list, or an async function that takes
-    a ``Client``. ``setup`` and ``samples`` accept any source that ``Client.apply`` accepts, as well as
-    kustomize directories and Helm charts. If ``test`` is omitted, a test is generated from the samples. With
-    ``image``, the operator runs in place of the setup's container with that image. With ``virtual_time``,
-    waiting takes no real time, but the functions can only use their client. Other keyword arguments are
-    passed to ``Cluster``.
+    a ``Client``. If ``test`` is omitted, a test is generated from ``samples``.
+
+    ``setup`` and ``samples`` accept any source that ``Client.apply`` accepts, as well as kustomize
+    directories and Helm charts. ``image`` identifies the container in ``setup`` that the operator replaces.
+
+    With ``virtual_time``, waiting takes no real time, but the async functions can do I/O only through their
+    client. Other keyword arguments are passed to ``Cluster``.
 
     Unless ``check`` is False, raises AssertionError with the report if there are findings, if any trial was
-    not reached or not confirmed, or if ``budget`` left no time for any trial. Raises ShakeSetupError if the test
-    does not pass without faults.
+    inconclusive, or if ``budget`` left no time for any trial. Raises ShakeSetupError if the test does not
+    pass without faults.
     """
     __tracebackhide__ = True
     settings = build_settings(

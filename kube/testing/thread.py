@@ -162,7 +162,7 @@ class KubeServer(BlockingProxy):
 
     def report(self) -> str:
         """Returns a one-screen report of the objects that are not ready, with their warnings and last log lines."""
-        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # needed only when a test fails
+        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # lazy import: needed only when a test fails
 
         return str(self._thread.call(describe_unready_objects, self._target.client, self._target.client.logs))
 
@@ -171,5 +171,5 @@ class KubeServer(BlockingProxy):
 def cluster_in_thread(path: Path, **settings: Any) -> Iterator[None]:
     """Runs a ``KubeServer`` with these settings and writes its kubeconfig to ``path``."""
     with KubeServer(**settings) as server:
-        kubeconfig.write(path, server._call("kubeconfig"))  # noqa: SLF001  # same module
+        kubeconfig.write(path, server._call("kubeconfig"))  # noqa: SLF001  # the class is defined in this module
         yield

@@ -23,11 +23,11 @@ _MAX_REPORTED_FRAMES: Final = 12
 
 
 class DeadlockWatchdog:
-    """A context manager that must be entered on the server's event loop. If that loop is blocked while a
-    request is pending, a background thread closes the request's connection.
+    """Breaks the deadlock when a test makes a blocking request to a server on its own event loop. Enter this
+    context manager on that loop.
 
-    Closing the connection makes the blocking client call fail, so the event loop resumes. ``stack`` shows
-    where the loop was blocked.
+    A background thread closes the request's connection, so that the blocking call fails and the loop resumes.
+    ``stack`` then shows where the loop was blocked.
     """
 
     def __init__(self, sockets: Callable[[], Sequence[socket.socket]]) -> None:
@@ -80,8 +80,8 @@ def _duplicate_socket(original: socket.socket) -> socket.socket:
 
 
 def _has_pending_request(readable: socket.socket) -> bool:
-    """Returns whether a readable socket has a pending request or connection. A socket that the client has
-    closed is readable too, but has neither.
+    """Returns whether a readable socket has a request or a new connection waiting, rather than just having
+    been closed by the client.
     """
     with _duplicate_socket(readable) as copy:
         try:

@@ -1,6 +1,6 @@
-"""OpenTelemetry tracing. Only ``options`` is imported unless tracing is enabled for a cluster.
+"""OpenTelemetry tracing. While tracing is off, only the ``options`` module is imported.
 
-Traces are propagated through ``Cause`` objects (``kube.base.cause``). Each write has a cause, which is passed
-on to the write's watch event, and from there to every controller and kubelet that reacts to the event.
-``tracer`` stores the span context in the cause, so the context never appears in API objects.
+Each write carries a ``Cause`` object (``kube.base.cause``), which is passed on to the write's watch event,
+and from there to every controller and kubelet that reacts to it. The span context travels in that object, so
+it never appears in API objects.
 """

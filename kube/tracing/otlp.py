@@ -56,8 +56,8 @@ def _encode_span(span: Span) -> bytes:
 
 
 def _encode_string(field: int, text: str) -> bytes:
-    """Encodes a protobuf string field. Lone surrogates, as in some file names, are escaped, or the whole
-    batch of spans would fail.
+    """Encodes a protobuf string field. Escapes lone surrogates, which occur in some file names. They are
+    invalid in UTF-8 and would make the whole batch of spans fail.
     """
     return encode_bytes_field(field, text.encode(errors="backslashreplace"))
 

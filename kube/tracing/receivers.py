@@ -57,7 +57,7 @@ def create_span_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> 
 
 class HTTPReceiver:
     def __init__(self, endpoint: str, settings: ExportSettings) -> None:
-        import aiohttp  # noqa: PLC0415  # rarely needed
+        import aiohttp  # noqa: PLC0415  # lazy import: rarely needed
 
         self._aiohttp = aiohttp
         self._settings = settings
@@ -103,7 +103,7 @@ class HTTPReceiver:
 
 class GRPCReceiver:
     def __init__(self, endpoint: str, settings: ExportSettings) -> None:
-        import grpc.aio  # noqa: PLC0415  # an optional dependency
+        import grpc.aio  # noqa: PLC0415  # lazy import: an optional dependency
 
         self._endpoint = endpoint
         self._settings = settings

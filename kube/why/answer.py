@@ -119,8 +119,8 @@ async def why(
 async def _add_not_found_hint(
     client: TypedClient, kinds: Sequence[Resource], name: str, namespace: str, error: ApiError
 ) -> ApiError:
-    """Returns the error, with a hint added if it is NotFound and the name exists in another namespace or as
-    another kind.
+    """Adds a hint to a NotFound error if an object with this name exists in another namespace or as another
+    kind. Otherwise returns the error unchanged.
     """
     if is_not_found(error):
         for resource in kinds:

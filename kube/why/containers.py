@@ -170,7 +170,7 @@ def _explain_waiting_container(
                 " default for the tag latest and for no tag."
             )
             advice = "To run the node's image, create the pod again with imagePullPolicy: IfNotPresent."
-        else:  # the node may still have the image: its status lists only the largest ones, and lags
+        else:  # the node may have the image anyway, because node.status.images is incomplete and can be stale
             advice += " An image that was imported to the node needs imagePullPolicy: IfNotPresent."
     return Finding(reason, text, advice)
 

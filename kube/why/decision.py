@@ -137,7 +137,8 @@ async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
     """Replays the scheduling of the pod at a resourceVersion. ``chosen`` is the node that the real scheduler
-    chose. The replay treats the pod's PVCs as if that node had not been selected yet.
+    chose. Selected-node annotations for that node on the pod's PVCs are ignored, because they result from the
+    decision.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load_cluster_state()
@@ -154,11 +155,11 @@ async def _replay_before_nomination(
     earlier: UnboundPodState | None,
     node: str,
 ) -> tuple[str, SchedulerReplay, Explanation] | None:
-    """Replays the scheduling decision in ``earlier``, the state before the pod got its nominatedNodeName. A
-    pod gets one while its volumes or devices are being prepared. Returns (resourceVersion, replay,
-    explanation).
+    """Replays the scheduling decision in ``earlier``, the cluster state before the pod was nominated for a
+    node. Returns (resourceVersion, replay, explanation).
 
-    Returns None if the pod did not fit on ``node`` in that state, which means that preemption nominated it.
+    This is meant for pods that are nominated while their volumes or devices are prepared. Returns None if the
+    pod did not fit on ``node`` in that state, because the nomination then came from preemption.
     """
     if earlier is None or earlier.pod is None:
         return None

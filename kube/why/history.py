@@ -83,8 +83,8 @@ async def _find_state_before_change(
 
 
 async def _binary_search_last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
-    """Returns the largest number below ``end`` for which ``holds`` is false, or 0. ``holds`` must be true for
-    all larger numbers up to ``end``.
+    """Returns the last number below ``end`` for which ``holds`` is false, or 0. ``holds`` must change from
+    false to true only once, and be true at ``end``.
     """
     step, high = 1, end
     while (low := max(high - step, 0)) and await holds(low):

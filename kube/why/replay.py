@@ -38,7 +38,8 @@ class SchedulerReplay:
         chosen: str = "",
     ) -> None:
         """An empty ``resource_version`` means the current state. ``chosen`` is the node that the real
-        scheduler chose. The replay treats the pod's PVCs as if that node had not been selected yet.
+        scheduler chose. Selected-node annotations for that node on the pod's PVCs are ignored, because they
+        result from the decision.
         """
         self._client = client
         self._pod = pod
@@ -103,10 +104,11 @@ class SchedulerReplay:
             await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Returns the PVC without its selected-node annotation if the annotation was set for this pod.
+        """Removes the selected-node annotation from one of the pod's PVCs if it names the node that the
+        scheduler chose.
 
-        The kube-actors scheduler annotates the PVC before it nominates the pod, so even the state before the
-        nomination can have the annotation.
+        The annotation results from the decision being replayed. It can still appear in the replayed state,
+        because the kube-actors scheduler sets it before it updates the pod.
         """
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)

@@ -49,7 +49,7 @@ async def describe_last_state(
     report = _UnreadyReportBuilder(client, logs, namespace)
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
-        # Check again, because the wait may have timed out before the server's first response.
+        # The object may exist after all, if the wait timed out before the server's first response.
         if last is None:
             listed = await client.list(
                 resource, namespace=namespace, field_selector=fields.equality_selector("metadata.name", name)

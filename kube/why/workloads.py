@@ -123,7 +123,7 @@ async def _list_workload_pods(client: TypedClient, kind: str, obj: Any) -> list[
     if not selector.selectable or (kind == "Service" and selector.empty):
         return []
     listed = await client.list(Pod, namespace=namespace, label_selector=str(selector))
-    # Skip finished pods that have an owner, except for a Job, whose finished pods show its outcome.
+    # Skip finished pods that have an owner. For a Job, keep them, because they show its outcome.
     return [
         pod
         for pod in listed.items
@@ -244,9 +244,7 @@ _NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], Finding]]] = {
     "CronJob": _explain_idle_cron_job,
     "Service": _explain_service_without_pods,
 }
-"""Maps each kind to a function that explains why an object has no pods when none are missing, for example
-because it is scaled to zero.
-"""
+"""Maps each kind to a function that explains why an object wants no pods, for example because it is scaled to zero."""
 
 
 async def find_workload_resource(client: TypedClient, name: str, namespace: str) -> Resource | None:

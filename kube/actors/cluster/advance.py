@@ -60,7 +60,7 @@ async def advance_clock(
     """
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
-        raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
+        raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # the cluster's state is wrong, not an argument's type
     guard()
     if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
         await clock.sleep(seconds)

@@ -149,13 +149,13 @@ class ClusterApiServer:
     def _new_client(
         self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]
     ) -> "Client":
-        from kube.sdk.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
+        from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
 
         transport: Transport = CopyingTransport(
             LocalTransport(self.loopback.build_external_client_backend(), ADMIN)
         )
         if (tracer := system.causes.tracer) is not None:
-            from kube.client.traced import TracedTransport  # noqa: PLC0415  # few clusters are traced
+            from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
 
             transport = TracedTransport(transport, tracer)
         return Client(
@@ -167,7 +167,7 @@ class ClusterApiServer:
         )
 
     def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
-        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # not needed at startup
+        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # lazy import: not needed at startup
 
         instance = self.loopback.instance
         if instance is None:
@@ -213,7 +213,7 @@ class ClusterApiServer:
         )
 
     def _images_without_simulation_rule(self, pod: Pod) -> list[str]:
-        from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour  # noqa: PLC0415  # only Helm tests need it
+        from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour  # noqa: PLC0415  # lazy import: only Helm tests need it
 
         script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
         images = {
@@ -259,7 +259,7 @@ class ClusterApiServer:
 
     def kubeconfig(self, name: str) -> "Kubeconfig":
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
-        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # files and YAML, which most programs do not need
+        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
 
         if not self.url:
             raise RuntimeError("the cluster is not listening: pass listen=(host, port)")

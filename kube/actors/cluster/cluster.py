@@ -155,7 +155,7 @@ class Cluster:
         guard.start()
         metrics, causes = Metrics(), None
         if config.tracing is not None:
-            from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # few clusters are traced
+            from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: few clusters are traced
 
             options = cast("TracingOptions | str", config.tracing)
             self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
@@ -199,7 +199,7 @@ class Cluster:
         """A hook for subclasses, called after the store is opened and before the API server starts."""
 
     def _build_test_control_routes(self) -> Routes:
-        from kube.apiserver.testbench import routes  # noqa: PLC0415  # most clusters don't serve them
+        from kube.apiserver.testbench import routes  # noqa: PLC0415  # lazy import: most clusters don't serve these routes
 
         async def dump_snapshot() -> bytes:
             return bytes(await self.snapshot())
@@ -351,7 +351,7 @@ class Cluster:
     async def _publish_ports_and_load_balancers(
         self, machines: ClusterNodes, candidacy: LeaderElectionSettings | None
     ) -> None:
-        from kube.actors.cluster.host_access import HostPortPublisher  # noqa: PLC0415  # few clusters need it
+        from kube.actors.cluster.host_access import HostPortPublisher  # noqa: PLC0415  # lazy import: few clusters need it
 
         access = self._host_access = HostPortPublisher(self.config, self.system, machines, self.nodes)
         self.published.update(await access.publish_ports())
@@ -411,7 +411,7 @@ class Cluster:
     @cached_property
     def faults(self) -> "Faults":
         """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
-        from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # only tests need it
+        from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # lazy import: only tests need it
 
         return Faults(self._require_request_interceptor(), self.loopback.resources, self._clock)
 
@@ -420,12 +420,12 @@ class Cluster:
         """A log of the most recent requests made over HTTPS or through ``client``."""
         return self._require_request_interceptor().requests
 
-    async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
+    async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # takes a timeout, like Client.wait_for
         """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and node status
         updates from kubelets are ignored. Raises TimeoutError, whose message lists the remaining writers and
         what they write.
         """
-        from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # only tests need it
+        from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # lazy import: only tests need it
 
         _require_cluster_running(self._system)
         await wait_until_requests_settle(self._require_request_interceptor(), quiet, timeout)
@@ -435,7 +435,7 @@ class Cluster:
         new time. Timers fire in order. Raises ValueError for an invalid duration, and RuntimeError if the
         cluster does not support clock jumps.
         """
-        from kube.actors.cluster.advance import advance_clock, require_clock_jump_support  # noqa: PLC0415  # only tests need it
+        from kube.actors.cluster.advance import advance_clock, require_clock_jump_support  # noqa: PLC0415  # lazy import: only tests need it
 
         self._require_request_interceptor()
         require_clock_jump_support(self.config, self.nodes, self.loopback)
@@ -497,11 +497,11 @@ class Cluster:
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
         _require_cluster_running(self._machines).schedule_failures((config.node_name,))
 
-    async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
+    async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # takes a timeout, like Client.wait_for
         """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are deleted.
         DaemonSet pods and static pods stay. Raises TimeoutError, which lists the remaining pods.
         """
-        from kube.actors.cluster.drain import drain  # noqa: PLC0415  # only tests need it
+        from kube.actors.cluster.drain import drain  # noqa: PLC0415  # lazy import: only tests need it
 
         await drain(self.client, name, timeout)
 

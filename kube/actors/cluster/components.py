@@ -108,7 +108,7 @@ class ClusterComponents:
         await system.stop_actor(self._running.pop(name))
 
     def _create_scheduler(self, transport: Transport) -> Actor[Any]:
-        from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # envtest's cluster needs no NumPy
+        from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # lazy import: a cluster without a scheduler needs no NumPy
 
         found = self._scheduler_configuration
         options = {} if found is None else found.to_scheduler_kwargs()
@@ -149,7 +149,7 @@ class ClusterComponents:
         )
 
     def _create_autoscaler(self, cloud: "CloudProvider", environment: Environment) -> Controller:
-        from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # few clusters have one
+        from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # lazy import: few clusters have one
 
         found, script = self._scheduler_configuration, self._config.script
         profiles = {} if found is None else {"profiles": found.profiles, "registry": found.registry}
@@ -158,7 +158,7 @@ class ClusterComponents:
 
 
 def _create_service_controller(environment: Environment) -> Controller:
-    from kube.controllers.service import ServiceController  # noqa: PLC0415  # few Services are load balancers
+    from kube.controllers.service import ServiceController  # noqa: PLC0415  # lazy import: few Services are load balancers
 
     return ServiceController(environment)
 
@@ -168,7 +168,7 @@ def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfigurati
     source = config.scheduler_config
     if source is None and not config.scheduler_plugins:
         return None
-    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # most clusters have the default scheduler
+    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # lazy import: most clusters have the default scheduler
 
     if isinstance(source, (str, Path)):
         found = load_scheduler_config(

@@ -250,7 +250,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         for name in _FILE_ARGUMENTS:
             if _is_unparsed_config_value(name, given := getattr(self, name)):
-                from kube.actors.cluster.files import ARGUMENT_PARSERS  # noqa: PLC0415  # most clusters have no such files
+                from kube.actors.cluster.files import ARGUMENT_PARSERS  # noqa: PLC0415  # lazy import: most clusters have no configuration files
 
                 force_setattr(self, name, ARGUMENT_PARSERS[name](given))
         if self.snapshot is not None:
@@ -304,7 +304,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _validate_node_groups(self) -> None:
         if self.node_groups:
-            from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # most clusters have no groups
+            from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # lazy import: most clusters have no node groups
 
             ClusterScript(nodes=self.groups, autoscaler=(self.script or ClusterScript()).autoscaler)
         if self.autoscales and (self.is_store_shared or "*" not in self.controllers):
@@ -323,7 +323,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         if self.runtime_config and (unknown := self.runtime_config.keys() - list_runtime_config_keys()):
             raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
         if self.enable_admission_plugins or self.disable_admission_plugins:
-            from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
+            from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # lazy import: most clusters use the default plugins
 
             names.validate_plugin_names(self.enable_admission_plugins, self.disable_admission_plugins)
         if self.service_cluster_ip_range != DEFAULT_CIDR:
@@ -355,14 +355,14 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                     "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
                 )
             if not self.cluster_cidr:  # pods need IPv6 addresses to be endpoints of IPv6 Services
-                from kube.controllers.nodeipam import default_cluster_cidr  # noqa: PLC0415  # rarely needed
+                from kube.controllers.nodeipam import default_cluster_cidr  # noqa: PLC0415  # lazy import: rarely needed
 
                 pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_DEFAULT_IPV6_POD_CIDR}")
 
     def _validate_host_images_setting(self) -> None:
         if self.host_images:
-            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # rarely needed
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
 
             parse_host_images(self.host_images)
             if self.runtimes().isdisjoint(("process", "oci")):
@@ -370,7 +370,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _validate_published_ports(self) -> None:
         if self.publish:
-            from kube.actors.network.loopback_ports import parse_published_node_ports  # noqa: PLC0415  # rarely needed
+            from kube.actors.network.loopback_ports import parse_published_node_ports  # noqa: PLC0415  # lazy import: rarely needed
 
             names = {"", *(config.node_name for config in self.node_configs())}
             if unknown := {port.node for port in parse_published_node_ports(self.publish)} - names:
@@ -419,7 +419,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """
         if not self.plain_http and not self.registry_mirrors:
             return None
-        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # rarely needed
+        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # lazy import: rarely needed
 
         return RegistrySettings.from_options(self.plain_http, self.registry_mirrors)
 
@@ -504,7 +504,7 @@ def merge_snapshot_settings(settings: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _load_snapshot(given: object) -> Snapshot:
-    from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # rarely needed
+    from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: rarely needed
 
     if isinstance(given, Snapshot):
         return given

@@ -136,7 +136,7 @@ _AUTHENTICATION_FILE_READERS: Final[Mapping[str, Callable[[Any], object]]] = {
 
 
 def _load_authentication_options(given: Given) -> AuthenticationOptions:
-    from kube.apiserver.authentication.configuration_file import load_configuration  # noqa: PLC0415  # imports CEL
+    from kube.apiserver.authentication.configuration_file import load_configuration  # noqa: PLC0415  # lazy import: imports CEL
 
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
@@ -153,7 +153,7 @@ def _load_authentication_options(given: Given) -> AuthenticationOptions:
 
 
 def read_authorization_options(given: Given) -> AuthorizationOptions:
-    from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # imports CEL
+    from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
 
     def read(content: Any, source: str) -> AuthorizationOptions:
         found = configuration_file.load_configuration(content, source).authorizers

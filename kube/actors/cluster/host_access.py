@@ -89,6 +89,6 @@ class HostPortPublisher:
 
 
 def _get_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
-    from kube.actors.node.container_node import ContainerNode  # noqa: PLC0415  # most clusters are simulated
+    from kube.actors.node.container_node import ContainerNode  # noqa: PLC0415  # lazy import: most clusters are simulated
 
     return [node.machine for node in nodes.values() if isinstance(node, ContainerNode)]

@@ -101,7 +101,7 @@ class ClusterNodes:
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
-        from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # few clusters have an autoscaler
+        from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler
 
         async def start(config: KubeletConfig) -> None:
             node = self._nodes[config.node_name] = await self.create_node(config, self.shared)
@@ -224,7 +224,7 @@ class ClusterNodes:
 
     def get_failure_injector(self) -> "NodeFailureInjector":
         if self._failures is None:
-            from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # few nodes fail
+            from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # lazy import: few nodes fail
 
             self._failures = NodeFailureInjector(self._system, self._nodes)
         return self._failures
@@ -232,7 +232,7 @@ class ClusterNodes:
     def fake_nodes(self) -> "FakeNodeManager":
         """Returns the simulator for user-created Nodes, creating it on first use."""
         if self._fakes is None:
-            from kube.actors.node.fake_nodes import FakeNodeManager  # noqa: PLC0415  # few clusters have any
+            from kube.actors.node.fake_nodes import FakeNodeManager  # noqa: PLC0415  # lazy import: few clusters have KWOK nodes
 
             self._fakes = FakeNodeManager(
                 self._system,
@@ -256,10 +256,10 @@ class ClusterNodes:
 
     def _ensure_container_node_factory(self) -> "ContainerNodeFactory":
         if self._containers is None:
-            from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # most clusters are simulated
-            from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # as above
-            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # as above
-            from kube.dns.service import dns_service_ip  # noqa: PLC0415  # as above
+            from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system
             network = ClusterNetwork(
@@ -287,7 +287,7 @@ class ClusterNodes:
 
     def _create_kubelet_api(self) -> "KubeletApi":
         """Creates the kubelet API server for a node with real containers."""
-        from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # most clusters are simulated
+        from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # lazy import: most clusters are simulated
 
         access, shared = self._access(), self.shared
         assert access is not None
@@ -325,7 +325,7 @@ def _create_host_program_runner(
 ) -> "HostProgramRunner | None":
     if not config.programs:
         return None
-    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # most clusters have no programs
+    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
     return HostProgramRunner(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
 

@@ -58,7 +58,7 @@ class ClusterStore:
     async def _connect_to_external_etcd(self, given: str | Etcd3Config, clock: Clock) -> Store:
         config = parse_url(given) if isinstance(given, str) else given
         require_grpc_dependencies()
-        from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # imports grpc
+        from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: imports grpc
 
         store = Etcd3Store(config, clock)
         self._parts.push_async_callback(store.aclose)
@@ -77,7 +77,7 @@ class ClusterStore:
         )
         self._parts.push_async_callback(store.aclose)
         if (original := self._config.snapshot_contents) is not None:
-            from kube.actors.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # rarely needed
+            from kube.actors.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # lazy import: rarely needed
 
             restore_snapshot_into_store(
                 store.front, original, cast("bytes", self._config.encryption), rng.fork("snapshot")
@@ -89,7 +89,7 @@ class ClusterStore:
 
     async def _start_etcd_server(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
         require_grpc_dependencies(SERVER_MODULES)
-        from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # imports protobuf
+        from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # lazy import: imports protobuf
 
         server = EtcdServer(store, clock)
         self._front.push_async_callback(server.aclose)

@@ -118,8 +118,8 @@ class ClusterDns(Actor[Any]):
     @cached_property
     def _responder(self) -> "DnsQueryResponder":
         """The query responder. It is created lazily, because importing dnspython takes 3 MB."""
-        from kube.dns.forwarder import UpstreamDnsForwarder  # noqa: PLC0415  # imports dnspython
-        from kube.dns.responder import DnsQueryResponder  # noqa: PLC0415  # imports dnspython
+        from kube.dns.forwarder import UpstreamDnsForwarder  # noqa: PLC0415  # lazy import: imports dnspython
+        from kube.dns.responder import DnsQueryResponder  # noqa: PLC0415  # lazy import: imports dnspython
 
         context = self.context
         forwarder = UpstreamDnsForwarder(self._settings.upstreams, context.clock)

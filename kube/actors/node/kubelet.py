@@ -229,7 +229,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
 
     def _ensure_static_pod_manager(self) -> "StaticPodManager":
         if self._static is None:
-            from kube.kubelet.pods.static_pods import StaticPodManager  # noqa: PLC0415  # most nodes have none
+            from kube.kubelet.pods.static_pods import StaticPodManager  # noqa: PLC0415  # lazy import: most nodes have no static pods
 
             self._static = StaticPodManager(self._state, self._client, self)
         return self._static

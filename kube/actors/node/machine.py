@@ -155,7 +155,7 @@ class KubeletNode(ABC):
     ) -> NodeState:
         nodes, (runtime, images, probes) = self.nodes, services
         if (tracer := system.causes.tracer) is not None:
-            from kube.actors.node.traced_pods import wrap_cri_service_with_tracing  # noqa: PLC0415  # few clusters are traced
+            from kube.actors.node.traced_pods import wrap_cri_service_with_tracing  # noqa: PLC0415  # lazy import: few clusters are traced
 
             runtime = wrap_cri_service_with_tracing(runtime, "RuntimeService", tracer)
             images = wrap_cri_service_with_tracing(images, "ImageService", tracer)
@@ -201,7 +201,7 @@ class SimulatedNode(KubeletNode):
             clock, system.timers.call_later, nodes.chance, nodes.programs
         )
         if nodes.programs is not None:
-            from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper  # noqa: PLC0415  # most clusters have no programs
+            from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
             helper = partial(HostProcessRuntimeHelper, nodes.programs, client, reader)
         services = runtime, SimulatedImages(clock, nodes.chance, rules), SimulatedProbes(runtime, clock)

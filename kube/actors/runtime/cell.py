@@ -117,7 +117,7 @@ class ActorCell:
                 self.info.restarts += 1
                 self._attach_actor(self._factory())
             waiting = self._variables.run(self.actor.on_start)
-        except Exception as error:  # noqa: BLE001  # it fails the actor
+        except Exception as error:  # noqa: BLE001  # any error stops the actor, and is reported
             self.fail(error)
             return
         if waiting is None:

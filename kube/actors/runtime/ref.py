@@ -41,12 +41,12 @@ class Ref(Generic[M_contra]):
         return await self._mailbox.put_waiting_for_space(message)
 
     @overload
-    async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # built-in timeout
+    async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
     @overload
-    async def ask(self, message: M_contra, *, timeout: float) -> Any: ...  # noqa: ASYNC109  # built-in timeout
+    async def ask(self, message: M_contra, *, timeout: float) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
-    async def ask(self, message: Any, *, timeout: float) -> Any:  # noqa: ASYNC109  # built-in timeout
+    async def ask(self, message: Any, *, timeout: float) -> Any:  # noqa: ASYNC109  # the timeout is part of the ask pattern
         """Queue a message and wait for the reply for at most `timeout` seconds, including the time spent in
         the queue.
 

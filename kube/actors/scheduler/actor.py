@@ -187,8 +187,8 @@ class SchedulerActor(Actor[Message]):
         self._watch_kind(Pod)
 
     def _create_extenders(self) -> "SchedulerExtenderClients":
-        from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # few schedulers have extenders
-        from kube.scheduler.extenders import SchedulerExtenderClients  # noqa: PLC0415  # few schedulers have extenders
+        from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # lazy import: few schedulers have extenders
+        from kube.scheduler.extenders import SchedulerExtenderClients  # noqa: PLC0415  # lazy import: few schedulers have extenders
 
         self._extender_client = ExtenderClient(self._extenders)
         return SchedulerExtenderClients(self._extenders, self._extender_client.send)

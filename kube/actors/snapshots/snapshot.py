@@ -52,7 +52,7 @@ class Snapshot:
                 head = b"" if file is None else file.read(len(MAGIC))
                 if file is not None and head == MAGIC:
                     return cls(decode_snapshot_file(head + file.read(), name))
-                from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # imports YAML and many API types
+                from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # lazy import: imports YAML and many API types
 
                 reader = archives.DumpReader(name)
                 texts = reader.read_directory(path) if file is None else reader.read_file(file, name, head)

@@ -75,7 +75,7 @@ def _encrypt_values(
     """Encrypts plaintext values as the encryption configuration specifies. For values that are already
     encrypted, checks that the configured keys can decrypt them.
     """
-    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # few clusters encrypt
+    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # lazy import: few clusters encrypt
 
     encryption = encryption_configuration.read(configuration)
     builtin = {

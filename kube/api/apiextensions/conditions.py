@@ -150,7 +150,7 @@ def update_non_structural_condition(
     field = Field().child("spec")
     if crd.spec.preserve_unknown_fields:
         field.child("preserveUnknownFields").report_invalid(True, "must be false")
-    from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only needed for CRDs
+    from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # lazy import: only needed for CRDs
 
     for at, version in field.child("versions").iter_items(crd.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:

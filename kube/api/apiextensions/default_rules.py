@@ -81,7 +81,7 @@ def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iter
     """Returns the CEL rule errors for a default value. The rules run first with ``oldSelf`` equal to the
     value, and then, if they pass, without ``oldSelf``.
     """
-    from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
+    from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.declared_default
     if rules := RuleValidator.from_schema(schema.source, is_root=schema.is_embedded):

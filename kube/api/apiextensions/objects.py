@@ -200,7 +200,7 @@ class CustomObjectHandler(ObjectHandler):
     def to_json_tree(self, obj: Any) -> JsonTree:
         return to_json_tree(obj)
 
-    def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
+    def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # only built-in kinds use this argument
         return {**tree, "apiVersion": self.api_version}
 
     def replaced_fields_finder(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # custom resources have no fast path

@@ -72,7 +72,7 @@ def validate_schema(
     _validate_subschema(schema, field, faulty, _ROOT_POSITION)
     if ruled := _find_schemas_with_rules(schema):
         import_off_loop("kube.api.apiextensions.rule_definitions")
-        from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
+        from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
     if not has_errors_since(start) and _uses_schema_keyword(schema):

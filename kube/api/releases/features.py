@@ -150,7 +150,7 @@ def resolve_features(
 def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
     gate = FEATURE_SPECS.get(name)
     if gate is None or gate.effect == "release":
-        from difflib import get_close_matches  # noqa: PLC0415  # only for this message
+        from difflib import get_close_matches  # noqa: PLC0415  # lazy import: only for this message
 
         hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, FEATURE_SPECS, 1))
         raise ValueError(f"there is no gate {name} here{hint}")

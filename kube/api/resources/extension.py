@@ -8,7 +8,7 @@ from kube.api.resources.record import Resource
 
 
 class _DiscoveryListPseudoResource(Resource, frozen=True, kw_only=True):
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # has no subresources
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # this resource has no subresources
         return f"/apis/{namespace}/{name}"
 
 
@@ -78,7 +78,7 @@ class MetricValues(Resource, frozen=True, kw_only=True):
 
     place: str = ""
 
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # the URL uses `place` instead of a name
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # this URL does not contain the object's name
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
 

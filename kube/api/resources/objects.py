@@ -81,7 +81,7 @@ class ObjectHandler:
 
     def convert_to_handler_version(self, obj: Any) -> Any:
         """Converts ``obj`` from another version to this one. Raises LookupError if there is no conversion."""
-        from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # imports API types
+        from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # lazy import: imports API types
 
         return convert_api_version(obj, self.type)
 
@@ -178,7 +178,7 @@ def _reword_error_with_go_types(error: DecodeError) -> DecodeError:
     """Rewrites a decode error to use Go's type names, such as ``v1.RestartPolicy`` instead of ``string``."""
     if error.mismatch is None:
         return error
-    from kube.api.go_types import format_type_mismatch  # noqa: PLC0415  # only for this message
+    from kube.api.go_types import format_type_mismatch  # noqa: PLC0415  # lazy import: only for this message
 
     return DecodeError(format_type_mismatch(error.mismatch), error.mismatch)
 

@@ -182,7 +182,7 @@ class Resource(Struct, frozen=True, kw_only=True):
     @property
     def printer(self) -> "TablePrinter":
         """The table printer for ``kubectl get``. Custom resources override this."""
-        from kube.api.printers.registry import printer_for  # noqa: PLC0415  # imports API types
+        from kube.api.printers.registry import printer_for  # noqa: PLC0415  # lazy import: imports API types
 
         return printer_for(self.group, self.kind)
 

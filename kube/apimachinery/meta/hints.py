@@ -56,4 +56,4 @@ def install_attribute_hints(values: Iterable[Any]) -> None:
                     and not hasattr(builtins, name)
                 ):
                     setattr(cls, name, _WrongAttributeHintDescriptor(name, right))
-            cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # see above
+            cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # replaces the method on purpose

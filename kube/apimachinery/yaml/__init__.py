@@ -16,7 +16,7 @@ def yaml_to_json(data: bytes, repeated: list[str] | None = None, *, max_values: 
     If a key is duplicated, the last value wins, and a message is appended to `repeated` if that is given.
     """
     import_off_loop("kube.apimachinery.yaml.document")
-    from kube.apimachinery.yaml.document import convert_yaml_to_json  # noqa: PLC0415  # PyYAML is slow to import
+    from kube.apimachinery.yaml.document import convert_yaml_to_json  # noqa: PLC0415  # lazy import: PyYAML is slow to import
 
     return convert_yaml_to_json(data, repeated, max_values)
 

@@ -108,7 +108,7 @@ class CustomResourceStrategy(Strategy):
     @cached_property
     def rule_validator(self) -> "RuleValidator | None":
         """The validator for the CRD's CEL rules, or None if there are no rules."""
-        from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # the CEL compiler takes 20 ms to load
+        from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # lazy import: the CEL compiler takes 20 ms to load
 
         source = self.objects.source
         return None if source is None else RuleValidator.from_schema(source)

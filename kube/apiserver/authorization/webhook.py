@@ -63,7 +63,7 @@ class WebhookAuthorizer:
         self._clock = clock
         self._matcher: ConditionMatcher | None = None
         if options.match_conditions:
-            from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # avoids loading CEL unless needed
+            from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # lazy import: avoids loading CEL unless needed
 
             self._matcher = match_conditions.ConditionMatcher(options.match_conditions)
         self._on_error = Decision.DENY if options.denies_on_error else Decision.NO_OPINION

@@ -111,7 +111,7 @@ class ServedResourceContext:
         return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
 
     def _compile_selectors_with_shard(self, ctx: Context) -> Selection:
-        from kube.apiserver.registry.sharding import restrict_to_shard  # noqa: PLC0415  # imports CEL's parser
+        from kube.apiserver.registry.sharding import restrict_to_shard  # noqa: PLC0415  # lazy import: imports CEL's parser
 
         asked = ctx.options
         selection = self._selectors.compile(

@@ -175,7 +175,7 @@ class FilterChain:
         self._log = get_logger(__name__)
         has_cbor = "CBORServingAndStorage" in features
         if has_cbor and find_spec("cbor2") is None:
-            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # only for this message
+            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: only for this message
 
             raise ConfigurationError(
                 f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"

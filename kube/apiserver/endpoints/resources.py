@@ -177,7 +177,7 @@ class ResourceRequestHandler:
     ) -> HttpStream:
         websocket = request.upgrade == "websocket"
         if websocket:
-            from kube.apiserver.http.upgrade import validate_websocket_handshake  # noqa: PLC0415  # few clusters need it
+            from kube.apiserver.http.upgrade import validate_websocket_handshake  # noqa: PLC0415  # lazy import: few clusters need it
 
             validate_websocket_handshake(request)
         protobuf = not websocket and _supports_protobuf(route.resource)

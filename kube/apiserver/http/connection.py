@@ -476,7 +476,7 @@ class Connection(asyncio.Protocol):
     async def _send_streaming_response(self, request: HttpRequest, response: HttpStream) -> None:
         """Keeps the response open until its source or the server closes the stream."""
         if response.websocket:
-            from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+            from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
             await stream_over_websocket(self, request, response)
             return

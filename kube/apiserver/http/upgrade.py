@@ -72,7 +72,7 @@ async def upgrade_and_serve(
 ) -> None:
     """Upgrades to WebSocket or SPDY, whichever the client requested, and serves the client over it."""
     if request.upgrade == "websocket":
-        from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+        from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
         async def serve(socket: "web.WebSocketResponse") -> None:
             with connection.cancel_on_disconnect():

@@ -56,7 +56,7 @@ class Codec:
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None
         if read is None or objects.describe_type_mismatch(read):
-            from kube.apiserver.storage.upstream_values import kube_apiserver_value_to_json  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.storage.upstream_values import kube_apiserver_value_to_json  # noqa: PLC0415  # lazy import: rarely needed
 
             read, is_own = objects.decode(kube_apiserver_value_to_json(value)), False
             if misfit := objects.describe_type_mismatch(read):

@@ -68,14 +68,14 @@ def _decrypt_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
 
 
 def _encrypt_secretbox(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
-    from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
+    from nacl.secret import SecretBox  # noqa: PLC0415  # lazy import: optional dependency
 
     return bytes(SecretBox(secret).encrypt(text, random(SecretBox.NONCE_SIZE)))
 
 
 def _decrypt_secretbox(secret: bytes, sealed: bytes, _: bytes) -> bytes:
-    from nacl.exceptions import CryptoError  # noqa: PLC0415  # optional dependency
-    from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
+    from nacl.exceptions import CryptoError  # noqa: PLC0415  # lazy import: optional dependency
+    from nacl.secret import SecretBox  # noqa: PLC0415  # lazy import: optional dependency
 
     if len(sealed) < SecretBox.NONCE_SIZE + SecretBox.MACBYTES:
         raise DecodeError(_TOO_SHORT_MESSAGE)

@@ -105,7 +105,7 @@ class ConnectionPool:
         return self._sessions[socks_proxy]
 
     def _create_socks_connector(self, socks_proxy: str) -> aiohttp.TCPConnector:
-        import aiohttp_socks as socks  # noqa: PLC0415  # rarely needed
+        import aiohttp_socks as socks  # noqa: PLC0415  # lazy import: rarely needed
 
         self._socks_errors = socks.ProxyError, socks.ProxyConnectionError, socks.ProxyTimeoutError
         parts = urlsplit(socks_proxy)

@@ -114,7 +114,7 @@ def load_cert_chain_from_pem(context: ssl.SSLContext, certificate: bytes, key: b
     """Loads a certificate chain and its private key into a context. Raises PEMError."""
     chain = normalize_certificates(certificate) + normalize_private_key(key)
     # The ssl module can only load from a file, so write a temporary one that only its owner can read.
-    from tempfile import TemporaryDirectory  # noqa: PLC0415  # tempfile also imports shutil
+    from tempfile import TemporaryDirectory  # noqa: PLC0415  # lazy import: tempfile would slow down startup
 
     with TemporaryDirectory(prefix="kube-") as folder:
         path = Path(folder) / "chain.pem"

@@ -118,7 +118,7 @@ def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: As
     """
     if options is None:
         return CauseFactory()
-    from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # tracing is rarely enabled
+    from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: tracing is rarely enabled
 
     traces = ClusterTracing(options, clock, SeededRandom.system(), Metrics())
     stack.push_async_callback(traces.aclose)

@@ -71,7 +71,7 @@ from kube.controllers.names import select_enabled_controllers
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
     help="Its private key, PEM.",
 )
-def controller_manager(  # noqa: PLR0917  # click passes them by name
+def controller_manager(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     log_level: str,
     controllers: tuple[str, ...],

@@ -50,7 +50,7 @@ from kube.dns.server import make_socket_binder
     is_flag=True,
     help="Resolve pod names only for pods that exist. This watches all pods.",
 )
-def dns(  # noqa: PLR0917  # click passes them by name
+def dns(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     log_level: str,
     host: str,

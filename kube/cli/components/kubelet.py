@@ -28,7 +28,7 @@ from kube.kubelet.config import KubeletConfig
     default="",
     help="A file, or a directory of files, with static pods.",
 )
-def kubelet(  # noqa: PLR0917  # click passes them by name
+def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     log_level: str,
     node_name: str,

@@ -52,7 +52,7 @@ async def start_node(
     config = replace(config, port=await _start_kubelet_api_listener(api, config.node_ip, port))
     programs = None
     if rules:
-        from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # few nodes run host programs
+        from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
 
         connection = transport.connection
         programs = HostProgramRunner(rules, system.clock, lambda: (connection.server, connection.ca))
@@ -61,7 +61,7 @@ async def start_node(
     if config.runtime in ("", SIMULATED):
         node: KubeletNode = shared.create_node(config)
     else:
-        from kube.cli.components.real_node import create_real_node  # noqa: PLC0415  # not needed for simulated nodes
+        from kube.cli.components.real_node import create_real_node  # noqa: PLC0415  # lazy import: not needed for simulated nodes
 
         node = await create_real_node(
             system,

@@ -80,7 +80,7 @@ def _validate_bind_address(_: object, __: object, text: str) -> str:
 @click.option(
     "--cleanup", is_flag=True, help="Remove the rules that an earlier kube-proxy has left, and exit."
 )
-def proxy(  # noqa: PLR0917  # click passes them by name
+def proxy(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     log_level: str,
     node_name: str | None,

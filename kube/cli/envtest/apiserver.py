@@ -125,9 +125,9 @@ def apiserver(**flags: Any) -> None:
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # envtest runs --help before each start, so import the cluster late to keep that fast.
-    from kube.base import logging  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.envtest import process, settings  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.runner import run  # noqa: PLC0415  # keeps --help fast
+    from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.envtest import process, settings  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.runner import run  # noqa: PLC0415  # lazy import: keeps --help fast
 
     logging.configure(level="DEBUG" if flags["v"] >= 4 else "INFO" if flags["v"] >= 1 else "WARNING")
     run(

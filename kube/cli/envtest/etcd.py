@@ -86,11 +86,11 @@ class _EtcdProxy:
             return _connect_to_store_socket(self._folder)
 
     def _acquire_store(self) -> None:
-        import asyncio  # noqa: PLC0415  # keeps startup fast
+        import asyncio  # noqa: PLC0415  # lazy import: keeps startup fast
 
-        from kube.base import logging  # noqa: PLC0415  # keeps startup fast
-        from kube.cli.envtest.shared_store import JournaledEtcdStore  # noqa: PLC0415  # keeps startup fast
-        from kube.cli.errors import CommandError  # noqa: PLC0415  # keeps startup fast
+        from kube.base import logging  # noqa: PLC0415  # lazy import: keeps startup fast
+        from kube.cli.envtest.shared_store import JournaledEtcdStore  # noqa: PLC0415  # lazy import: keeps startup fast
+        from kube.cli.errors import CommandError  # noqa: PLC0415  # lazy import: keeps startup fast
 
         logging.configure(level="WARNING")
         try:

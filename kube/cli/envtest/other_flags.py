@@ -97,7 +97,7 @@ def check_unsupported_flag(name: str, text: str) -> None:
 
 def _infer_value_parser(value: str) -> Callable[[str], Any]:
     if re.fullmatch(r"\d+[sm]", value):
-        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # keeps --help fast
+        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # lazy import: keeps --help fast
 
         return cast("Callable[[str], Any]", duration_seconds)
     types: dict[str, Callable[[str], Any]] = {

@@ -26,8 +26,8 @@ class _ClusterWithEtcd(Cluster):
 
     def __init__(self, shared: JournaledEtcdStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:
-            from kube.actors.snapshots.contents import SnapshotContents  # noqa: PLC0415  # only needed to restore data
-            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # only needed to restore data
+            from kube.actors.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
+            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
 
             contents = SnapshotContents(
                 revision=state.revision, keys=state.keys, leases=state.leases, time=state.time

@@ -81,7 +81,7 @@ class JournaledEtcdStore:
             store = LocalStore(StoreConfig(replicas=1), clock, rng.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
-                from kube.actors.snapshots.store import load_keys  # noqa: PLC0415  # only needed to restore data
+                from kube.actors.snapshots.store import load_keys  # noqa: PLC0415  # lazy import: only needed to restore data
 
                 load_keys(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=rng)
@@ -109,7 +109,7 @@ async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalS
         listener.setblocking(False)
         while True:
             (await loop.sock_accept(listener))[0].close()
-    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # rarely needed
+    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # lazy import: rarely needed
 
     async with EtcdServer(store, SystemClock()) as server:
         server.serve(listener)

@@ -142,7 +142,7 @@ def _load_authentication_config(
     else:
         if path is not None and by_flags:
             raise click.UsageError("authentication-config file and oidc-* flags are mutually exclusive")
-        from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # imports CEL
+        from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
 
         try:
             if path is not None:
@@ -162,7 +162,7 @@ def _load_authentication_config(
 
 
 def _parse_authentication_config(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:
-    from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # imports CEL
+    from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
 
     return configuration_file.load_configuration(data, issuer, str(path))
 

@@ -69,7 +69,7 @@ def access_settings_from_flags(given: Mapping[str, Any]) -> dict[str, Any]:
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:
         return {}
-    from kube.cli.flags.access import auth_settings_from_flags  # noqa: PLC0415  # most clusters don't need it
+    from kube.cli.flags.access import auth_settings_from_flags  # noqa: PLC0415  # lazy import: most clusters don't need it
 
     return auth_settings_from_flags(
         {name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed)

@@ -14,7 +14,7 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some v
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # keeps --help fast
+        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # lazy import: keeps --help fast
 
         try:
             return duration_seconds(value)
@@ -78,7 +78,7 @@ def build_election_config(
     """Returns an ElectionConfig, or False if leader election is off. Raises click.UsageError for inconsistent
     durations.
     """
-    from kube.client.leaderelection.candidate import ElectionConfig  # noqa: PLC0415  # keeps --help fast
+    from kube.client.leaderelection.candidate import ElectionConfig  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if not leader_elect:
         return False

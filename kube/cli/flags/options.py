@@ -57,8 +57,8 @@ def parse_controller_names(text: str) -> tuple[str, ...]:
     """Parses a list of controller names. Raises BadParameter."""
     chosen = tuple(name.strip() for name in text.split(","))
     if chosen != ("*",):
-        from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # not needed for the default
-        from kube.controllers.names import select_enabled_controllers  # noqa: PLC0415  # not needed for the default
+        from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # lazy import: not needed unless the flag is set
+        from kube.controllers.names import select_enabled_controllers  # noqa: PLC0415  # lazy import: not needed unless the flag is set
 
         try:
             select_enabled_controllers((*INITIALIZERS, "root-ca-certificate-publisher"), chosen)
@@ -121,7 +121,7 @@ def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
 def _validate_registry_settings(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
     """Raises BadParameter if the registry settings are invalid."""
     if plain_http or mirrors:
-        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # these flags are rarely used
+        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # lazy import: these flags are rarely used
 
         try:
             RegistrySettings.from_options(plain_http, mirrors)

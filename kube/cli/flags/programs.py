@@ -41,7 +41,7 @@ def add_image_rule_options(function: C) -> C:
 
 def load_image_rules(texts: tuple[str, ...], file: Path | None) -> tuple[Any, ...]:
     """Returns the ImageRules from the command line, followed by those from the file. Raises CommandError."""
-    from kube.cri.programs.rules import parse_rule_shorthand, parse_rules  # noqa: PLC0415  # only these flags need it
+    from kube.cri.programs.rules import parse_rule_shorthand, parse_rules  # noqa: PLC0415  # lazy import: only these flags need it
 
     try:
         rules = tuple(parse_rule_shorthand(text) for text in texts)

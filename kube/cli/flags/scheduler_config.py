@@ -11,8 +11,8 @@ if TYPE_CHECKING:
 
 def read_scheduler_config(file: Path, *, warns: bool = True) -> "SchedulerConfiguration":
     """Reads the configuration. Raises CommandError with the validation errors."""
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # a config file is rarely used
-    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # a config file is rarely used
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: a config file is rarely used
+    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # lazy import: a config file is rarely used
 
     try:
         found = load_scheduler_config(file.read_bytes(), name=str(file))

@@ -34,8 +34,8 @@ def load_tracing_options(file: Path | None, endpoint: str | None) -> "TracingOpt
         return None
     if file is not None and endpoint is not None:
         raise click.UsageError("--tracing-config-file names an endpoint too: give only one of the two")
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # tracing is rarely enabled
-    from kube.tracing import configuration  # noqa: PLC0415  # tracing is rarely enabled
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: tracing is rarely enabled
+    from kube.tracing import configuration  # noqa: PLC0415  # lazy import: tracing is rarely enabled
 
     try:
         if file is not None:

@@ -57,7 +57,7 @@ API_PORT: Final = 6443
 )
 @add_tracing_cli_options
 @log_level_option
-def join(  # noqa: PLR0917  # click passes them by name
+def join(  # noqa: PLR0917  # click passes the options as keyword arguments
     host: str,
     token: str | None,
     ca_cert_hash: str,

@@ -224,9 +224,9 @@ def _build_feature_settings(config: KindConfig, image: str) -> dict[str, Any]:
     version = _kubernetes_version(config, image)
     if not config.runtime_config and not config.feature_gates:
         return {"kubernetes_version": version, "runtime_config": {}}
-    from kube.api.releases.features import resolve_features  # noqa: PLC0415  # imports the API types
-    from kube.cli.envtest.features import parse_runtime_config  # noqa: PLC0415  # imports the API types
-    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # imports the API types
+    from kube.api.releases.features import resolve_features  # noqa: PLC0415  # lazy import: imports the API types
+    from kube.cli.envtest.features import parse_runtime_config  # noqa: PLC0415  # lazy import: imports the API types
+    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # lazy import: imports the API types
 
     versions = parse_runtime_config(_format_key_value_pairs(config.runtime_config), "runtimeConfig", version)
     gates = parse_feature_gates(_format_key_value_pairs(config.feature_gates), "featureGates")

@@ -34,7 +34,7 @@ def load_docker_image(facts: Facts, image: str) -> None:
     with TemporaryDirectory(prefix="images-tar") as folder:
         archive = Path(folder, "images.tar")
         command = (docker, "save", "-o", archive, image)
-        done = subprocess.run(command, capture_output=True, errors="replace", check=False)  # noqa: S603  # as kind does
+        done = subprocess.run(command, capture_output=True, errors="replace", check=False)  # noqa: S603  # runs the user's docker
         if done.returncode:
             raise CommandError(f'image: "{image}" not present locally: {done.stderr.strip()}')
         load_archives(facts, (archive,))
@@ -48,7 +48,7 @@ def load_archives(facts: Facts, archives: Sequence[Path]) -> None:
             for each in archives
         )
         return
-    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # it imports aiohttp
+    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # lazy import: imports aiohttp
 
     for archive in archives:
         try:

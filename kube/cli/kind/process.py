@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def _build_node_config(number: int, fields: dict[str, Any]) -> "KubeletConfig":
-    from kube.actors.cluster.config import default_node_config  # noqa: PLC0415  # imported after GC is disabled
+    from kube.actors.cluster.config import default_node_config  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
     default = default_node_config(number)
     return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))
@@ -64,7 +64,7 @@ def main() -> None:
     try:
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
-        from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # imported after GC is disabled
+        from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
         logging.configure(level="WARNING")
         settings["nodes"] = [

@@ -244,8 +244,8 @@ def export_kubeconfig(name: str, path: str) -> None:
 @_make_cluster_name_option()
 def export_logs(folder: Path | None, name: str) -> None:
     """Exports the logs to FOLDER, or to a temporary folder."""
-    from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # only this command needs a client
-    from kube.cli.kind import logs  # noqa: PLC0415  # only this command needs a client
+    from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # lazy import: only this command needs a client
+    from kube.cli.kind import logs  # noqa: PLC0415  # lazy import: only this command needs a client
 
     facts = list_running_kind_clusters().get(name)
     log = get_named_cluster(name).log.expanduser()
@@ -271,7 +271,7 @@ def export_logs(folder: Path | None, name: str) -> None:
 @_nodes_option
 def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from Docker, except those named by kube kind --host-image."""
-    from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
+    from kube.cli.kind import images  # noqa: PLC0415  # lazy import: only kind load needs it
 
     facts = _find_cluster(name, nodes)
     for image in dict.fromkeys(names):
@@ -286,7 +286,7 @@ def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...])
 @_nodes_option
 def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from archives."""
-    from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
+    from kube.cli.kind import images  # noqa: PLC0415  # lazy import: only kind load needs it
 
     images.load_archives(_find_cluster(name, nodes), archives)
 

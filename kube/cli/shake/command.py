@@ -147,11 +147,11 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
     reached or not confirmed, or if --budget left no time for any trial.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # keeps --help fast
-    from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # keeps --help fast
-    from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # lazy import: keeps --help fast
 
     for name, others in _CONFLICTING_FLAGS.items():
         for other in filter(is_flag_set, others if is_flag_set(name) else ()):

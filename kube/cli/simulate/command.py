@@ -76,7 +76,7 @@ from kube.cli.flags.options import build_log_level_option
     help="csv has a row for each pod.",
 )
 @build_log_level_option("error")  # hide warnings, since the scenario's injected failures cause them
-def simulate(  # noqa: PLR0917  # click passes them by name
+def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     scenarios: tuple[Path, ...],
     schedulers: tuple[Path, ...],
     seed: int | None,
@@ -112,14 +112,14 @@ def simulate(  # noqa: PLR0917  # click passes them by name
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {EXTERNAL_SCHEDULER_CONFIG_ERROR}")
     logging.configure(level=log_level.upper())
     if not scenarios:
         _validate_capacity_query_flags(question, schedulers, output)
-        from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # keeps --help fast
+        from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # lazy import: keeps --help fast
 
         SimulationQuestionRunner(
             CapacityQueryFlags(**question), next(iter(schedulers), None), seed
@@ -170,7 +170,7 @@ def _validate_capacity_query_flags(
 
 def _check_can_overwrite(report: Path) -> None:
     """Raises CommandError if the default report path would overwrite a file that is not an earlier report."""
-    from kube.simulation.scenario.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # keeps --help fast
+    from kube.simulation.scenario.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if report.is_dir() or (report.exists() and GENERATOR_META_TAG.encode() not in report.read_bytes()[:1000]):
         raise CommandError(f"{report} exists and is not a report: name another file with --report")

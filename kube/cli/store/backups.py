@@ -76,7 +76,7 @@ async def backup_from_endpoint(
         config = parse_url(url, ca_file=cacert, cert_file=cert, key_file=key)
     except (EtcdURLError, MissingGrpcDependencyError) as error:
         raise CommandError(str(error)) from None
-    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # needs grpc
+    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: needs grpc
 
     try:
         store = Etcd3Store(config, SystemClock())

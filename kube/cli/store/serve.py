@@ -35,7 +35,7 @@ def serve(log_level: str, **flags: Any) -> None:
     """
     exit_on_ctrl_c()
     require_etcd_dependencies()
-    from kube.cli.store.serve_process import serve_store  # noqa: PLC0415  # needs the optional etcd dependencies
+    from kube.cli.store.serve_process import serve_store  # noqa: PLC0415  # lazy import: needs the optional etcd dependencies
 
     logging.configure(level=log_level.upper())
     run(serve_store(flags))

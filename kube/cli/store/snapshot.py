@@ -52,7 +52,7 @@ def snapshot() -> None:
 )
 @click.option("--cert", default="", help="The client's certificate, PEM.")
 @click.option("--key", default="", help="Its private key, PEM.")
-def save(  # noqa: PLR0917  # click passes them by name
+def save(  # noqa: PLR0917  # click passes the options as keyword arguments
     file: Path, data_dir: Path | None, member: str | None, endpoint: str, cacert: str, cert: str, key: str
 ) -> None:
     """Write a backup of a running store, or of a data directory, to FILE.
@@ -200,7 +200,7 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
     is_flag=True,
     help="Mark the history as compacted, so that watching clients read everything again. Needs --bump-revision.",
 )
-def restore(  # noqa: PLR0917  # click passes them by name
+def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     file: Path,
     data_dir: Path,
     replicas: str | None,

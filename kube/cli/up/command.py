@@ -207,7 +207,7 @@ GROUPS: Final = {
 @add_access_options
 @output_option
 @log_level_option
-def up(  # noqa: PLR0917  # click passes them by name
+def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     nodes: int | dict[str, int],
     replicas: str,
     store: str | None,
@@ -247,7 +247,7 @@ def up(  # noqa: PLR0917  # click passes them by name
 ) -> None:
     """Run a cluster in the foreground. Ctrl-C stops it."""
     if detach:
-        from kube.cli.up.detached import start_detached  # noqa: PLC0415  # only needed with --detach
+        from kube.cli.up.detached import start_detached  # noqa: PLC0415  # lazy import: only needed with --detach
 
         start_detached(path, as_json=output == "json")
         return
@@ -322,7 +322,7 @@ def up(  # noqa: PLR0917  # click passes them by name
     # With --merge, the cluster needs a name for its context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
-        from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # only needed with --detach
+        from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # lazy import: only needed with --detach
 
         redirect_output_to_log(cluster)
     path = path or cluster.kubeconfig
@@ -334,8 +334,8 @@ def up(  # noqa: PLR0917  # click passes them by name
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Disable gRPC's fork support, which would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
-    from kube.base import logging  # noqa: PLC0415  # keeps --help and usage errors fast
-    from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # keeps --help and usage errors fast
+    from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
+    from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
 
     logging.configure(level=log_level.upper())
     run(
@@ -371,7 +371,7 @@ def _parse_count(text: str) -> int:
 def _parse_feature_gates(text: str) -> dict[str, bool]:
     if not text:
         return {}
-    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # lazy import: keeps --help fast
 
     return parse_feature_gates(text, "--feature-gates")
 
@@ -380,7 +380,7 @@ def _parse_runtime_config(text: str) -> dict[str, bool]:
     """Parses ``--runtime-config``. Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources.table import list_runtime_config_keys  # noqa: PLC0415  # keeps --help fast
+    from kube.api.resources.table import list_runtime_config_keys  # noqa: PLC0415  # lazy import: keeps --help fast
 
     chosen = dict[str, bool]()
     for part in text.split(","):
@@ -396,7 +396,7 @@ def _parse_runtime_config(text: str) -> dict[str, bool]:
 def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
     """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises BadParameter."""
     if enable or disable:
-        from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # not needed for the defaults
+        from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # lazy import: not needed unless the flags are set
 
         try:
             names.validate_plugin_names(split_comma_list(enable), split_comma_list(disable))
@@ -409,7 +409,7 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
     """Returns the ``Cluster`` settings for starting from a snapshot file. Flags that the user set take
     precedence over the snapshot's settings, but default values do not. Raises CommandError.
     """
-    from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # only --from needs it
+    from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # lazy import: only --from needs it
 
     try:
         snapshot = Snapshot.load(file)
@@ -423,8 +423,8 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
 
 def _read_encryption_config(file: Path) -> bytes:
     """Returns the file's content. Raises CommandError if it is not a valid EncryptionConfiguration."""
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # only needed for encryption
-    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # only needed for encryption
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: only needed for encryption
+    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # lazy import: only needed for encryption
 
     content = file.read_bytes()
     try:
@@ -436,8 +436,8 @@ def _read_encryption_config(file: Path) -> bytes:
 
 def _load_simulation(file: Path) -> Any:
     """Loads a ClusterScript from a file. Raises CommandError."""
-    from kube.apimachinery.config_files import ConfigFileError  # noqa: PLC0415  # only --simulation needs it
-    from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # only --simulation needs it
+    from kube.apimachinery.config_files import ConfigFileError  # noqa: PLC0415  # lazy import: only --simulation needs it
+    from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # lazy import: only --simulation needs it
 
     try:
         return ClusterScript.read(file)
@@ -447,7 +447,7 @@ def _load_simulation(file: Path) -> Any:
 
 def _parse_store_url(url: str, **files: str) -> Any:
     """Parses the ``--store`` URL into an Etcd3Config. Raises CommandError."""
-    from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # only --store needs it
+    from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # lazy import: only --store needs it
 
     # Silence gRPC's own error output, because this command reports the same errors more clearly.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")

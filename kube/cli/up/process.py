@@ -59,7 +59,7 @@ async def run_cluster_until_stopped(
         gc.enable()
         beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
         if _is_terminal_foreground_process() and not as_json:
-            from kube.cli.up.live import show_status_line  # noqa: PLC0415  # only terminals need rich
+            from kube.cli.up.live import show_status_line  # noqa: PLC0415  # lazy import: only terminals need rich
 
             beside.append(show_status_line(running))
         with cluster.publish_in_cluster_list(facts):
@@ -114,7 +114,7 @@ def _is_terminal_foreground_process() -> bool:
 
 async def _start_dashboard(running: Cluster) -> "Dashboard":
     """Starts the dashboard server. Raises CommandError."""
-    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # only --dashboard needs it
+    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # lazy import: only --dashboard needs it
 
     page = Dashboard(running)
     try:

@@ -47,7 +47,7 @@ MAX_WIDTH: Final = 110
     "plugins.",
 )
 @output_option
-def why(  # noqa: PLR0917  # click passes them by name
+def why(  # noqa: PLR0917  # click passes the options as keyword arguments
     words: tuple[str, ...],
     namespace: str,
     node: str,

@@ -274,7 +274,7 @@ class HTTPTransport:
         self, credential: Credential | None, outgoing: HTTPRequest
     ) -> "tuple[ConnectionPool, yarl.URL, dict[str, Any]]":
         """Returns the connection pool, the URL, and the proxy and TLS arguments for a request."""
-        import yarl  # noqa: PLC0415  # importing yarl and aiohttp takes 0.2 s
+        import yarl  # noqa: PLC0415  # lazy import: importing yarl and aiohttp takes 0.2 s
 
         if self._connections is None:
             self._connections = self._create_connection_pool()
@@ -293,7 +293,7 @@ class HTTPTransport:
         """Creates the connection pool, and selects the proxy from the kubeconfig or environment. Raises
         KubeconfigError.
         """
-        from kube.base.outgoing.connections import FAILURES, ConnectionPool  # noqa: PLC0415  # imports aiohttp
+        from kube.base.outgoing.connections import FAILURES, ConnectionPool  # noqa: PLC0415  # lazy import: imports aiohttp
 
         self._failures = FAILURES
         try:
@@ -356,7 +356,7 @@ class HTTPTransport:
         )
 
     def _build_timeout(self, watch_of: Request | None) -> "aiohttp.ClientTimeout":
-        import aiohttp  # noqa: PLC0415  # already imported at this point
+        import aiohttp  # noqa: PLC0415  # lazy import: aiohttp would slow down startup
 
         if watch_of is None:
             return aiohttp.ClientTimeout(total=REQUEST_TIMEOUT, sock_connect=CONNECT_TIMEOUT)
@@ -432,7 +432,7 @@ class _WatchStream:
         """Delivers events until the stream ends. Returns ``(ended, error)``, where ``ended`` is False if the
         sink stopped the stream.
         """
-        import aiohttp  # noqa: PLC0415  # already imported at this point
+        import aiohttp  # noqa: PLC0415  # lazy import: aiohttp would slow down startup
 
         reader = WatchEventStreamParser(self._objects, self._transport.tracer)
         try:
@@ -455,7 +455,7 @@ class _RetryAfterError(Exception):
 
 def _is_connection_broken(error: BaseException) -> bool:
     """Returns whether an established connection was closed or reset before the response was complete."""
-    import aiohttp  # noqa: PLC0415  # already imported at this point
+    import aiohttp  # noqa: PLC0415  # lazy import: aiohttp would slow down startup
 
     if isinstance(error, aiohttp.ClientOSError) and not isinstance(error, aiohttp.ClientConnectorError):
         return error.errno in (errno.ECONNRESET, errno.EPIPE)

@@ -20,7 +20,7 @@ _RETRY_SECONDS: Final = 0.02
 
 def write_yaml(path: Path, tree: Mapping[str, Any]) -> None:
     """Writes the dict as YAML, atomically and readable only by the owner. Raises KubeconfigError."""
-    import yaml  # noqa: PLC0415  # the import takes 10 ms and is rarely needed
+    import yaml  # noqa: PLC0415  # lazy import: PyYAML is slow to import, and rarely needed
 
     class Dumper(yaml.SafeDumper):
         """Quotes strings that another YAML parser could read as a different type."""

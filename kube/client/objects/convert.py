@@ -36,7 +36,7 @@ def to_dict(obj: Struct) -> dict[str, Any]:
 
 def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     """Returns one YAML document per object. As in ``kubectl get -o yaml``, managed fields are omitted."""
-    from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
+    from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 
     if hasattr(obj, "keys"):  # treat a dict as one object, not as an iterable of keys
         return to_yaml([cast("Any", obj)])

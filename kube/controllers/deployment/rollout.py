@@ -56,11 +56,12 @@ def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) 
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
 ) -> list[ReplicaSetScaleAction]:
-    """Returns the actions that scale the active ReplicaSets to the Deployment's size. Several ReplicaSets are
-    scaled proportionally.
+    """Returns the actions that scale the active ReplicaSets to the Deployment's size, proportionally if there
+    are several.
 
-    A ReplicaSet that keeps its size gets an action too, which updates its replica annotations. Stale
-    annotations would look like a new scaling event in every reconcile, and block the rollout.
+    An action also updates the annotation in which a ReplicaSet records the Deployment's size, so one is
+    returned even if the ReplicaSet keeps its size. An outdated annotation would make every reconcile scale
+    instead of rolling out.
     """
     single = _sole_active_or_latest_replica_set(new, old)
     wanted = spec_replicas(deployment)

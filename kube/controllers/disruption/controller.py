@@ -140,7 +140,7 @@ class DisruptionController:
             expected = await self._get_expected_pod_count(budget, pods)
         evicted = find_disrupted_pods(budget, pods, now)
         for pod in evicted.late:
-            # Upstream's message repeats the namespace where the PDB's name should be.
+            # The namespace appears twice on purpose, to match a mistake in upstream's message.
             namespace = budget.metadata.namespace
             message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
             say(pod, WARNING, "NotDeleted", message)
@@ -170,8 +170,8 @@ class DisruptionController:
             await self._client.update_status(replace(budget, status=status))
 
     async def _reset_stale_disruption_condition(self, pod: Pod | None) -> float | None:
-        """Resets a stale DisruptionTarget condition if the pod was never deleted. Returns the seconds until
-        the key is requeued.
+        """Sets the pod's DisruptionTarget condition to False if the pod was not deleted within
+        ``STALE_DISRUPTION_SECONDS``. Returns the seconds left until that timeout, if any.
         """
         since = None if pod is None else _disruption_start_time(pod)
         if pod is None or since is None:

@@ -115,8 +115,8 @@ def endpoint_hostname(pod: Pod, service: Service) -> str:
 
 
 class TriggerTimeTracker:
-    """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation. Its value is the time of
-    the earliest change since ``mark_trigger_time_written`` was last called. Modelled on TriggerTimeTracker in
+    """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation: the time of the earliest
+    change since the Service's endpoints were last written. Modelled on TriggerTimeTracker in
     staging/src/k8s.io/endpointslice/util.
     """
 

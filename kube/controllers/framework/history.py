@@ -33,8 +33,8 @@ def build_template_restore_patch(owner: Any) -> bytes:
 
 
 def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
-    """Decodes a revision's pod template. Raises InvalidObjectError, because the API server does not validate
-    revision data.
+    """Decodes a revision's pod template. Raises InvalidObjectError if it is missing or malformed, which the
+    API server does not check.
     """
     try:
         template = msgspec.json.decode(bytes(revision.data))["spec"]["template"]
@@ -61,8 +61,8 @@ def matches_owner_template(revision: ControllerRevision, owner: Any, patch: byte
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
     spec, collisions = owner.spec, owner.status.collision_count
-    # A StatefulSet's collisionCount changes from None to 0 with its first status update. Both must give the
-    # same hash.
+    # Hash a collisionCount of None as 0. A StatefulSet's first status update changes it from None to 0, and
+    # that must not change the hash.
     if owner.kind == "StatefulSet":
         collisions = collisions or 0
     name = template_hash(spec.template, collisions)

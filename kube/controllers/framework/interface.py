@@ -39,8 +39,8 @@ R = TypeVar("R")
 NOT_CACHED: Final = Result(5.0)
 """Requeues a key after 5 seconds. Return it if an object is on the server but not in the cache yet.
 
-A watch event may never requeue the key, because the object could be deleted while the informer is
-disconnected.
+Waiting for the object's watch event is not enough. If the object is deleted while the informer is
+disconnected, no event ever arrives.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]

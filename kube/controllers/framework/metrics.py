@@ -166,8 +166,9 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
 def make_stale_sync_counter(
     metrics: Metrics, controller: str, resources: Iterable[Resource]
 ) -> Callable[[str], None]:
-    """Returns a function that counts a sync that was delayed by a stale cache. Its argument is the storage
-    prefix of the stale resource. As in Kubernetes, only four controllers have this metric.
+    """Returns a function that counts the syncs that had to wait for a stale cache. The function takes the
+    ``storage_prefix`` of the resource whose cache was stale. It does nothing for controllers that lack this
+    metric in Kubernetes.
     """
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None

@@ -143,7 +143,7 @@ class ControllerRefManager(Struct, frozen=True):
         """Adopts and releases objects, and returns the objects that the owner now manages. ``options`` are
         passed to ``plan_ownership``.
 
-        Raises the first error, ignoring objects that have been deleted.
+        If patches fail, raises the first error other than NotFound or Invalid.
         """
         metadata = owner.metadata
         controlled = lister.by_index(BY_CONTROLLER, metadata.uid)

@@ -37,8 +37,8 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def throttle_by_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. There is no
-        delay if ``more`` is true, which means that pods still have to be created or deleted.
+        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. Pass
+        ``more=True`` to skip the delay because pods still have to be created or deleted.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))

@@ -51,8 +51,8 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def ages_relative_to_youngest_pod(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """Returns the age of each ready pod in ``doomed`` (the pods to delete), as a multiple of the age of the
-    youngest ready pod in ``pods``.
+    """Returns the age of each ready pod that will be deleted (``doomed``), divided by the age of the youngest
+    ready pod in ``pods``.
     """
 
     def pod_age_seconds(pod: Pod) -> float:

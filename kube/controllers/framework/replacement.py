@@ -46,9 +46,10 @@ def shortest_delay(*waits: float | None) -> float | None:
 
 
 class ReplacementBackoff:
-    """Delays repeated replacements of a pod, based on how often and how recently it was replaced.
+    """Applies a growing delay when a pod has to be replaced again and again.
 
-    Replacements are counted per owner (``key``) and per node name or pod name (``place``).
+    In the methods, ``key`` identifies the pod's owner, and ``place`` is a node name or pod name. Each such
+    pair has its own delay.
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:

@@ -142,7 +142,7 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                # Forget the partial update, so that the object's next event adds it to the graph from
+                # The graph may be half updated. Reset the object, so that its next event adds it from
                 # scratch.
                 graph.reset_to_virtual_node(obj.metadata.uid)
                 raise

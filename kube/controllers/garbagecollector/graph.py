@@ -152,7 +152,9 @@ class OwnershipGraph:
         return [] if node is None else self._remove_node(node)
 
     def reset_to_virtual_node(self, uid: str) -> None:
-        """Turns an object's graph node back into a placeholder, as if the object had never been observed."""
+        """Removes an object from the graph. If it has dependents, a placeholder (virtual node) remains, as if
+        no watch had reported the object yet.
+        """
         for each in self.nodes.values():
             each.dependents.pop(uid, None)
         self._unlinked.pop(uid, None)
@@ -313,8 +315,8 @@ class OwnershipGraph:
     def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Returns the next identity to look up after ``denied`` was not found, or None. There can be several,
-        because dependents may refer to the same UID by different kinds or names.
+        """Returns another identity under which to look up an owner that was not found as ``denied``, or None.
+        Dependents may refer to the same owner UID by different kinds or names.
         """
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)

@@ -37,8 +37,8 @@ class PodActions(Struct, frozen=True):
     """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
     number of seconds until the Job is requeued.
 
-    ``track`` holds the pods whose tracking finalizer must be added again, because it was removed for a
-    deletion that then failed.
+    ``track`` holds active pods that need their tracking finalizer back. A pod lacks it if the controller
+    removed it and then failed to delete the pod.
     """
 
     create: tuple[Pod, ...] = ()

@@ -169,7 +169,9 @@ def _is_pod_uncounted(job: Job, pod: Pod) -> bool:
 def _succeeded_and_failed_indexes(
     job: Job, pods: Sequence[Pod]
 ) -> tuple[IndexSet, IndexSet, IndexSet | None]:
-    """Returns three sets of indexes: (succeeded according to the Job's status, all succeeded, failed)."""
+    """Returns three sets of completion indexes: the succeeded ones in the Job's status, the succeeded ones
+    including new results from ``pods``, and the failed ones.
+    """
     if not is_indexed_job(job):
         return IndexSet(), IndexSet(), None
     completions = job.spec.completions or 0

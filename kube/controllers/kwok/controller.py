@@ -80,7 +80,7 @@ class SimulatedMachines(Protocol):
         """Runs a simulated kubelet for the node."""
 
     async def serve_kubelet_api(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
-        """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a kubelet."""
+        """Serves the kubelet API, such as pod logs, for a node that has no kubelet because KWOK Stages simulate it."""
 
     async def stop_machine(self, name: str) -> None:
         """Stops a node's simulated machine, after the node was deleted or taken over by another program."""
@@ -238,8 +238,8 @@ class KwokController:
         )
 
     async def _start_simulating_node(self, node: Node) -> bool:
-        """Starts simulating the node. If Stages drive the node, starts renewing its Lease and returns True.
-        Otherwise, starts a simulated kubelet and returns False.
+        """Starts simulating the node, with either KWOK Stages or a simulated kubelet. Returns True if Stages
+        are used, in which case this controller also renews the node's Lease.
         """
         name, machines = node.metadata.name, self._machines
         if not self._is_simulated_node(node):
@@ -333,8 +333,8 @@ class KwokController:
         return Result()
 
     def _get_lister(self, gvr: tuple[str, str, str]) -> Lister[Any]:
-        """Returns the lister for a resource. Returns an empty lister if the resource's CRD was deleted,
-        because late events for its objects must still be handled.
+        """Returns the lister for a resource, or an empty lister if its CRD was deleted. Events for the
+        resource's objects can still arrive after that deletion.
         """
         if self._environment.client.resources.get(*gvr) is None:
             return Indexer()
@@ -424,8 +424,8 @@ def _is_registered_by_kubelet(node: Node) -> bool:
     """Returns whether a kubelet created the Node. Such a Node is not simulated, because simulated heartbeats
     would hide a failure of the real kubelet.
 
-    The creator is read from managedFields: it is the manager that created the ``metadata.annotations`` map.
-    Entries older than the Node were copied from another Node, and are ignored.
+    The field manager that created ``metadata.annotations`` counts as the Node's creator. managedFields
+    entries that are older than the Node are ignored, because they were copied from another Node.
     """
     return any(
         entry.manager == "kubelet"

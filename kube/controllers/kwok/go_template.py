@@ -75,14 +75,14 @@ class _TemplateParser:
         yield "text", rest
 
     def parse_block(self) -> tuple[Step, str]:
-        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and the text between
-        those braces, or "" at the end of the template.
+        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and the text of that
+        closing action, such as "end". The text is "" if the template ends first.
         """
         steps: list[Step] = []
         for kind, text in self._parts:
             if kind == "text":
                 if text:
-                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default argument binds the current text
+                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default argument captures the loop variable
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):

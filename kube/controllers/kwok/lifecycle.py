@@ -64,8 +64,8 @@ class StageLifecycle:
         self.queries = JqQueries(queries)
 
     def select_stage(self, subject: ObjectWithExpressionResults, rng: random.Random) -> Stage | None:
-        """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
-        resort.
+        """Picks one of the KWOK Stages that match the object, at random by weight. A Stage with an invalid
+        weight is picked only if no matching Stage has a valid one.
         """
         fitting = [stage for stage in self.stages if _stage_matches(stage, subject)]
         if len(fitting) < 2:
@@ -189,13 +189,13 @@ def _evaluate_expression_from(source: ExpressionFrom, subject: ObjectWithExpress
 def _resolve_duration(
     milliseconds: int | None, source: ExpressionFrom | None, subject: ObjectWithExpressionResults, now: float
 ) -> float | None:
-    """Returns a delay in seconds, or None if none is given. The expression ``source`` may yield a duration,
-    or a timestamp to wait for. ``milliseconds`` is the fallback.
+    """Returns a delay in seconds from the expression ``source``, which may yield a duration or a timestamp to
+    wait for. Falls back to ``milliseconds``. Returns None if no delay is given.
     """
     default = None if milliseconds is None else milliseconds / 1000
     found = None if source is None else _evaluate_expression_from(source, subject)
     if source is not None and source.cel is not None and isinstance(found, int | float):
-        return found / NANO  # a CEL duration or a number of nanoseconds
+        return found / NANO  # CEL gives durations in nanoseconds
     if not isinstance(found, str):
         return default
     if not found:

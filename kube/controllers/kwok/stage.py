@@ -56,8 +56,9 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a Stage runs. It is chosen at random between the duration (minimum) and the jitter
-    duration (maximum). If the maximum is below the minimum, the maximum is used.
+    """The delay before a KWOK Stage runs. It is a random value between the ``duration`` fields (the minimum)
+    and the ``jitter_duration`` fields (the maximum). If the maximum is below the minimum, the maximum is
+    used.
     """
 
     duration_milliseconds: int | None = None

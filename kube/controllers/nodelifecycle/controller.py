@@ -188,8 +188,8 @@ class NodeLifecycleController:
     def _seconds_until_next_pass(self) -> float | None:
         """Returns the seconds until all nodes must be checked again, or None if no check is needed.
 
-        Checks happen only at multiples of the monitor period. Otherwise, the heartbeats of other nodes would
-        affect when a node is marked Unknown.
+        The time of the check is rounded up to a multiple of the monitor period. That way, the time at which a
+        node is marked Unknown does not depend on the heartbeats of other nodes.
         """
         config, now = self._config, self._environment.monotonic()
         due = now
@@ -298,8 +298,8 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _plan_no_execute_taint(self, known: ObservedNode) -> bool:
-        """Returns True if the node's NoExecute taint must be removed or replaced now. If the node needs a
-        NoExecute taint and has none yet, queues the node in its zone and returns False.
+        """Returns whether the node has a NoExecute taint that must be removed or replaced now. A node that
+        only needs one added is put into its zone's rate-limited queue instead.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = compute_readiness_taint_changes(known.node)

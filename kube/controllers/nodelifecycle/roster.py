@@ -98,7 +98,7 @@ class NodeTracker:
             known.health.renew_time, known.health.probe = renewed, now
 
     def oldest_heartbeat(self) -> float | None:
-        """Returns the oldest of the nodes' latest heartbeat times, or None if no node is monitored."""
+        """Returns the last heartbeat time of the node that has been silent longest, or None if no node is monitored."""
         return min(map(_get_heartbeat_time, self._monitored.values()), default=None)
 
     def find_nodes_silent_since(self, moment: float) -> list[ObservedNode]:

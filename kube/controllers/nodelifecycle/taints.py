@@ -71,11 +71,11 @@ def plan_no_execute_removal(node: Node) -> Changes:
 
 
 def plan_unthrottled_taint_changes(node: Node) -> Changes:
-    """Returns the taint changes that are not rate-limited. These are all NoSchedule changes, plus the removal
-    of NoExecute taints if the node is ready.
+    """Returns the taint changes that are not rate-limited: all NoSchedule changes and, for a ready node, the
+    removal of its NoExecute taints.
 
-    They must be applied in one write. Otherwise, a pod could be scheduled to the node while a NoExecute taint
-    is still there.
+    Apply them in one write. If the NoSchedule taints were removed first, a pod could be scheduled to a node
+    that still has a NoExecute taint.
     """
     add, remove = plan_no_schedule_taints(node)
     return add, (*remove, *plan_no_execute_removal(node)[1]) if nodes.is_node_ready(node) else remove

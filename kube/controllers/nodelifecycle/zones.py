@@ -87,8 +87,8 @@ class ZoneHealthTracker:
         return iter((*self._waiting, *self._done))
 
     def enqueue_node(self, node: str) -> bool:
-        """Queues a node for tainting. Does nothing if the node is already queued or tainted, until
-        ``remove_node`` is called for it.
+        """Queues a node for tainting, and returns whether it was added. A node is queued only once, unless
+        ``remove_node`` is called in between.
         """
         if node in self._waiting or node in self._done:
             return False

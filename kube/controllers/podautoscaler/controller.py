@@ -52,8 +52,8 @@ ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 SCALED_TO_ZERO: Final = "ScaledToZero"
-"""The condition that is set when the autoscaler itself scales its target to zero. Without it, a target at
-zero was scaled by a user, and autoscaling stops.
+"""The condition that records that the autoscaler scaled its target to zero. If a target has zero replicas
+without this condition, a user scaled it down, and autoscaling stops.
 """
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
@@ -295,7 +295,8 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            # Skip metrics that failed last time too, which have an empty entry in the status.
+            # Warn only about new failures. A metric that also failed last time has an empty entry in the
+            # status.
             if number >= len(known) or known[number].type:
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"
@@ -356,9 +357,10 @@ class HorizontalPodAutoscalerController:
 
 
 def _can_scale_from_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
-    """Returns whether the autoscaler may scale its target up from zero. The autoscaler itself must have
-    scaled it to zero. In addition, minReplicas must be above zero, or there must be an Object or External
-    metric.
+    """Returns whether the autoscaler may scale its target up from zero replicas. Both of these must be true:
+
+    - The autoscaler, not a user, scaled the target to zero.
+    - minReplicas (``least``) is above zero, or there is an Object or External metric.
     """
     return has_condition(autoscaler.status.conditions, SCALED_TO_ZERO) and (
         least > 0 or any(metric.type in ("Object", "External") for metric in autoscaler.spec.metrics)

@@ -21,8 +21,8 @@ NOT_SERVED_MESSAGE: Final = "the server could not find the requested resource"
 
 
 class MetricError(Exception):
-    """Raised when no replica count can be computed from a metric. ``context`` is put before the message when
-    the failure is reported as "failed to get ... metric value".
+    """Raised when no replica count can be computed from a metric. ``context`` is an optional prefix for the
+    message, which only ``MetricEvaluationError`` adds.
     """
 
     def __init__(self, message: str, context: str = "") -> None:

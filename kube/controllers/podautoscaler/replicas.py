@@ -121,8 +121,8 @@ def propose_replicas(
     target: MetricTargetWithTolerance,
     now: float,
 ) -> ReplicaProposal:
-    """Computes the replica count from per-pod usage. Pods without metrics get a conservative assumed usage,
-    which dampens the scaling. Raises MetricError.
+    """Computes the replica count from per-pod usage. Pods without metrics count as idle when scaling up, and
+    as busy when scaling down. Raises MetricError.
     """
     if not pods:
         raise MetricError(_NO_PODS_MESSAGE)

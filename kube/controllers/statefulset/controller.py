@@ -102,8 +102,8 @@ class StatefulSetController:
     def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Enqueues the StatefulSet that owns the pod. If a deleted pod has no owner, enqueues the StatefulSet
-        that may need its name.
+        """Enqueues the StatefulSet that owns the pod. When a pod without an owner is deleted, enqueues the
+        StatefulSet that may be waiting to create a pod with the same name.
         """
         found = tuple(observe(old, new))
         if old is None or new is not None:
@@ -146,8 +146,8 @@ class StatefulSetController:
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
         if stateful_set.spec.update_strategy.type == "Recreate":
-            # Controllers don't read the configured feature gates, so this one treats Recreate as disabled,
-            # which is the default.
+            # Recreate needs a feature gate that is off by default. Controllers can't read the configured
+            # gates, so the default is assumed.
             why = "uses Recreate strategy but feature gate StatefulSetRecreateStrategy is disabled"
             self._environment.recorder.event(
                 stateful_set, WARNING, "UnknownStrategy", f"statefulset {key} {why}"
@@ -189,8 +189,8 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Delays the replacement of pods that were rejected or evicted before they ran, by removing them from
-        the plan during their backoff. Returns the seconds until the earliest backoff expires.
+        """Applies backoff to pods that were rejected or evicted before they ran. Their replacement is removed
+        from the plan until the backoff expires. Returns the seconds until the next backoff expires.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
@@ -260,7 +260,7 @@ class StatefulSetController:
         if deletes_pvcs_on_scale_down(stateful_set):
             held = self._get_pod_pvcs(stateful_set, pod)
             if any(each is not None and is_owned_by_previous_pod(each, pod) for each in held):
-                return  # the deletion of the old PVC requeues the StatefulSet
+                return  # wait until the previous pod's PVC is deleted, which requeues the StatefulSet
         try:
             await self._create_missing_pvcs(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)

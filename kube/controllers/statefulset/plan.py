@@ -85,8 +85,8 @@ def plan_next_pod_actions(view: StatefulSetSnapshot) -> StatefulSetPlan:
 
 
 def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_order: bool) -> bool:
-    """Plans the creation of missing pods and the replacement of terminated ones. Returns whether planning may
-    continue.
+    """Plans the creation of missing pods and the replacement of terminated ones. Returns False if scaling
+    down and updating must wait for a later reconcile.
     """
     for ordinal in desired_ordinals(view.stateful_set):
         pod = view.pods.get(ordinal)
@@ -107,7 +107,9 @@ def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_
 
 
 def _plan_scale_down(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_order: bool) -> bool:
-    """Plans the deletion of surplus pods, highest ordinal first. Returns whether planning may continue."""
+    """Plans the deletion of surplus pods, highest ordinal first. Returns False if a rolling update must wait
+    until they are gone.
+    """
     wanted = desired_ordinals(view.stateful_set)
     surplus = [pod for ordinal, pod in sorted(view.pods.items(), reverse=True) if ordinal not in wanted]
     found.scaled_down.extend(surplus)
@@ -143,8 +145,8 @@ def _plan_rolling_update(view: StatefulSetSnapshot, found: StatefulSetPlan) -> N
     allowed = max(1, resolve_int_or_percent(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
     old = [pod for pod in candidates if pod is not None and _is_outdated(view, pod)]
-    # Replace all unavailable pods at once, because that does not reduce availability. With the OrderedReady
-    # policy, there are none at this point.
+    # Outdated pods that are already unavailable can all be replaced at once, without reducing availability.
+    # This case only arises with the Parallel policy.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 

@@ -54,7 +54,7 @@ ATTACHMENTS_BY_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""When the controller began to wait for a volume on each node. The key is (node name, True) for an attach,
+"""The start times of one volume's pending attaches and unmounts. The key is (node name, True) for an attach,
 and (node name, False) for an unmount.
 """
 
@@ -117,8 +117,8 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detached from the node. If the node has just got the
-        controller-managed-attach-detach annotation, enqueues the volumes of all its pods.
+        """Enqueues the volumes that may now be detached from the node. If the node has just opted in to using
+        this controller (by annotation), enqueues the volumes of all its pods instead.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
@@ -195,8 +195,8 @@ class AttachDetachController:
         return users
 
     def _manages_attachments_on_node(self, name: str) -> bool:
-        """Returns whether this controller attaches volumes for the pods on this node. For a deleted node, it
-        does as long as the node has VolumeAttachments.
+        """Returns whether this controller attaches volumes for the pods on this node. For a deleted node,
+        returns True while the node still has VolumeAttachments.
         """
         node = self._nodes.get("", name)
         return (
@@ -215,8 +215,8 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records, for
-        timeouts, since when each node's attach or unmount has been pending.
+        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records the start
+        time of each pending attach or unmount, to detect timeouts.
         """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
@@ -252,8 +252,8 @@ class AttachDetachController:
     def _warn_if_attacher_timed_out(
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
-        """Records a warning event on the pods if the external-attacher has not responded in time. Returns the
-        start time for the next timeout.
+        """Warns the pods with an event if the external-attacher has not responded in time. Returns the time
+        from which the timeout now counts: the current time after a warning, and otherwise ``since``.
         """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since

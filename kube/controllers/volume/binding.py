@@ -64,11 +64,11 @@ class PVCBindingAction(Struct, frozen=True, kw_only=True):
 def find_best_volume(
     claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, delayed: bool
 ) -> PersistentVolume | None:
-    """Returns the best matching volume. Volumes with fewer access modes are preferred. Among those, a volume
-    that is pre-bound to this PVC wins, and otherwise the smallest one.
+    """Returns the best volume for the PVC. The criteria, in order, are: fewest access modes, being pre-bound
+    to this PVC, and smallest size.
 
-    ``delayed`` means that the PVC's binding mode is WaitForFirstConsumer. Unbound volumes are then skipped,
-    because the scheduler chooses among them.
+    ``delayed`` means that the PVC's binding mode is WaitForFirstConsumer. Only pre-bound volumes are then
+    considered, because the scheduler chooses among the rest.
     """
     wanted = set(claim.spec.access_modes)
     found = [
@@ -190,8 +190,9 @@ def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | N
     """Returns the volume's next phase. ``claim`` is the PVC in the volume's claimRef, or None if that PVC was
     deleted.
 
-    Pending means that the PVC is not bound yet, and its own reconcile will bind it. If the PVC is bound to
-    another volume, this one becomes Available, or Released if it was provisioned with the Delete policy.
+    The volume is Pending until the PVC's own reconcile completes the binding. If the PVC is bound to another
+    volume, this volume is not needed. It becomes Released if it was dynamically provisioned with the Delete
+    policy, and Available otherwise.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:

@@ -140,9 +140,11 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the PVC's volume mounted for the pod. Any scheduled pod that uses
-    the PVC counts, even after it has terminated. For an ephemeral volume, the pod must own the PVC, and stops
-    counting once it is being deleted and its containers have stopped.
+    """Returns whether a kubelet may have the PVC's volume mounted for the pod. This is true for any scheduled
+    pod that uses the PVC, even a terminated one.
+
+    For an ephemeral volume, it is False if the pod does not own the PVC, or if the pod is being deleted and
+    its containers have stopped.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name

@@ -37,7 +37,7 @@ class LoopbackRegistryForwarder:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             listening.bind(address)
-        except OSError:  # the port is in use on the node, so leave it to that server
+        except OSError:  # another server on the node already uses the port, so do not forward it
             listening.close()
             return
 

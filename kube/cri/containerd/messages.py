@@ -81,7 +81,8 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        # Replace invalid UTF-8, because containerd passes environment variables on as JSON.
+        # Replace invalid UTF-8 in strings. They may be environment variables, which containerd has to encode
+        # as JSON.
         case str():
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
@@ -120,8 +121,8 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
-    """Maps each path of protobuf field numbers to the name of a Struct field. Intermediate paths, which
-    denote nested messages, map to "".
+    """Maps each path of protobuf field numbers, such as ``(1, 2)``, to the name of a field of the Struct
+    ``kind``. A path that leads to an enclosing message, such as ``(1,)``, maps to "".
     """
     plan: dict[Path, str] = {}
     for name, _, paths in _field_specs(kind):

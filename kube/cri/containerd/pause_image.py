@@ -18,8 +18,8 @@ _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def has_static_busybox() -> bool:
-    """Returns whether the host's busybox is statically linked. It must be, because the pause image has no
-    libraries. The check looks for a dynamic loader path after the ELF headers.
+    """Returns whether the host's busybox is statically linked, which is required because the pause image has
+    no libraries. A binary counts as static if it names no dynamic loader.
     """
     path = shutil.which("busybox")
     return path is not None and b"/ld-" not in Path(path).read_bytes()[:_ELF_HEADER_SCAN_BYTES]

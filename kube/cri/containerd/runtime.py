@@ -57,8 +57,8 @@ _NOT_READY_MESSAGES: Final = {
 
 
 class CRIRuntime:
-    """Implements RuntimeService with CRI calls. The callback ``on_range`` receives the node's pod CIDRs just
-    before the runtime does.
+    """Implements RuntimeService with CRI calls. ``on_range`` is called with the node's pod CIDRs just before
+    they are sent to the container runtime.
     """
 
     def __init__(
@@ -73,8 +73,9 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers and their features, as the runtime reports them. containerd 1.x reports none,
-        and it ignores requests for recursive read-only mounts and user namespaces.
+        """The runtime handlers and their features, as the runtime reports them. This is empty with containerd
+        1.x, which supports neither recursive read-only mounts nor user namespaces, and ignores requests for
+        them.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""

@@ -27,9 +27,9 @@ def is_cgroup_v2() -> bool:
 def require_cgroup_controllers() -> None:
     """Raises UnsupportedHostError if cgroups can't limit CPU and memory.
 
-    This check only reads files, because starting a test container is risky when this process itself runs in a
-    container. A failed start would switch the outer container's cgroup to threaded mode, which permanently
-    disables memory limits there.
+    The check reads files instead of starting a test container. If this process itself runs in a container, a
+    failed test would switch that container's cgroup to threaded mode, which permanently disables memory
+    limits in it.
     """
     if is_cgroup_v2():
         folders = dict.fromkeys(_read_cgroup_file_words("cgroup.controllers"), ROOT)
@@ -37,7 +37,8 @@ def require_cgroup_controllers() -> None:
         folders = {
             name: ROOT / name for name in _REQUIRED_CONTROLLERS if (ROOT / name / "cgroup.procs").exists()
         }
-    is_nested = (ROOT / "cgroup.type").exists()  # only the host's root cgroup has no cgroup.type
+    # the host's root cgroup lacks this file, but a container's has it
+    is_nested = (ROOT / "cgroup.type").exists()
     if absent := [name for name in _REQUIRED_CONTROLLERS if name not in folders]:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"
         if is_nested:
@@ -60,8 +61,8 @@ def require_cgroup_controllers() -> None:
 
 @contextmanager
 def restore_cgroup_controllers_on_exit() -> Iterator[None]:
-    """Restores the root cgroup's set of enabled v2 controllers when the block exits. This is needed because
-    OCI runtimes enable all controllers.
+    """On exit, disables the cgroup v2 controllers that were enabled in the root cgroup during the block. OCI
+    runtimes enable all controllers as a side effect.
     """
     before = _read_cgroup_file_words("cgroup.subtree_control")
     try:

@@ -1,5 +1,5 @@
-"""Support for the user namespace in which containers run without root. In it, the current user is root, and
-that user's subordinate IDs (/etc/subuid) are the other users.
+"""Support for the user namespace of rootless containers. It maps the current user to root, and that user's
+subordinate IDs (/etc/subuid) to all other users.
 """
 
 import getpass
@@ -17,8 +17,10 @@ _USERNS_SYSCTLS: Final = (
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
 )
-"""The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows). Ubuntu 23.10
-and later enable the AppArmor one, which lets users create a namespace but gives them no capabilities in it.
+"""The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows).
+
+The AppArmor sysctl is on in Ubuntu 23.10 and later. With it, users can create a namespace but have no
+capabilities in it.
 """
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _SUBORDINATE_ID_COUNT: Final = 65536
@@ -31,8 +33,8 @@ def in_user_namespace() -> bool:
 
 
 def diagnose_userns_error(message: str) -> HostCheckResult | None:
-    """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
-    None if the namespace is not the cause.
+    """Returns the cause of a failure to create or use a user namespace, and a fix. ``message`` is the last
+    error line of the failed program. Returns None if the error has another cause.
     """
     if "unshare --help" in message:  # this unshare is too old to know --map-auto
         return suggest_running_as_root("users other than root need util-linux 2.38 or later")

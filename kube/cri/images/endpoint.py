@@ -53,7 +53,7 @@ class RegistryRepositoryEndpoint:
                 raise AccessDeniedError(f"server message: {reason}: authorization failed")
             answered.add(asking)
             sent = response.request_info.headers.get("Authorization")
-            if self._logins.get(asking) == sent:  # renew the token, unless a concurrent request already has
+            if self._logins.get(asking) == sent:  # fetch a new token, unless a concurrent request already did
                 auth = self._auth if self._may_send_credentials(response.url) else AuthConfig()
                 self._logins[asking] = await get_authorization_header(
                     self._sender, challenge, auth, self._path

@@ -1,12 +1,13 @@
-"""A program that restores directory attributes from lower layers: ``python inherit.py TARGET LAYER...``, with
-the top layer first.
+"""A program that repairs the directory attributes of an image. Usage: ``python inherit.py TARGET LAYER...``,
+with the top layer first.
 
 Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs takes a directory's owner,
-mode and extended attributes from the topmost layer, so ``/tmp`` would lose those of the base image.
+mode and extended attributes from the topmost layer, so ``/tmp`` would lose the attributes that it has in the
+base image.
 
 This program builds an extra top layer in TARGET with the correct attributes, and prints the number of
-directories that it fixed. containerd edits the layer itself instead, but then images with different lower
-layers could not share that layer.
+directories that it fixed. Unlike containerd, it does not edit the incomplete layer, because images with
+different bases may share that layer.
 """
 
 import json

@@ -1,4 +1,6 @@
-"""Unpacks and deletes layers in subprocesses, which run as the owner of the layers' files."""
+"""Unpacks and deletes image layers in subprocesses. Without root, these run in a user namespace, so that they
+can handle the files of any user in the image.
+"""
 
 import json
 import os
@@ -17,8 +19,8 @@ from kube.cri.images.folder import FILES, UNPACKED
 
 
 async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
-    """Creates ``target`` with the layer's files and its ``UnpackedLayerInfo``. Raises ImageError or
-    OSError.
+    """Unpacks a layer into the new directory ``target``, and stores its metadata (``UnpackedLayerInfo``)
+    there. Raises ImageError or OSError.
     """
     (target / FILES).mkdir(parents=True)
     (target / FILES).chmod(0o755)
@@ -64,7 +66,9 @@ async def delete_directories(paths: Iterable[Path]) -> None:
 
 
 def _build_python_module_command(name: str) -> tuple[str, ...]:
-    """Returns the command that runs a module of this package. Skipping site-packages makes Python start much faster."""
+    """Returns the command that runs a module of this package as a script. ``-S`` skips site-packages, for a
+    faster start.
+    """
     return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 
 

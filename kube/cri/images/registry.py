@@ -94,8 +94,8 @@ class Repository:
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
-            # After a 403, 405 or 429, retry with GET below. The registry may not support HEAD, and a HEAD
-            # response has no error message.
+            # On 403, 405 or 429, fall through to GET. The registry may not support HEAD, and only a GET
+            # response has a body that explains the error.
             if head.status not in {403, 405, 429}:
                 await self._raise_for_status(head, "not found")
         if head.status >= 300 or not digest or not size:

@@ -147,7 +147,7 @@ class RegistryHTTPClient:
             if form is not None and (
                 response.status < 307 or get_url_origin(following) != get_url_origin(url)
             ):
-                method, form = "GET", None  # never resend the form, which contains a secret
+                method, form = "GET", None  # drop the form, because it contains a secret
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")
 

@@ -72,7 +72,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
     """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into memory."""
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
-        """Overrides a ``tarfile`` hook that runs after the first block of each tar header is read."""
+        """Enforces the header size limits. ``tarfile`` calls this hook after reading the first block of each header."""
         state = vars(archive)
         state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
         if state["chained"] and (
@@ -84,7 +84,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
             state["fileobj"] = _SizeLimitedTarHeaderStream(source)
         try:
             return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
-        except (IndexError, ValueError):  # the map of a sparse file is truncated
+        except (IndexError, ValueError):  # a sparse file's list of data blocks is truncated
             raise tarfile.TarError("archive/tar: invalid tar header") from None
         finally:
             state["fileobj"] = source
@@ -161,7 +161,7 @@ def open_decompressed(source: IO[bytes]) -> IO[bytes]:
         try:
             library = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
         except ImportError:
-            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # importable only after main sets sys.path
+            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: importable only after main sets sys.path
 
             raise LayerError(
                 f"layers with zstd need another package: {build_pip_install_command('backports.zstd')}"
@@ -215,7 +215,7 @@ class LayerExtractor:
         """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
         if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
-        path = os.path.realpath(path)  # resolve symlinks, whose targets may be missing from this layer
+        path = os.path.realpath(path)  # the path may be a symlink to a directory that this layer lacks
         parts = path.split("/")
         for end in range(2, len(parts) + 1):
             each = "/".join(parts[:end])

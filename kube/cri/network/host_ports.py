@@ -40,8 +40,8 @@ _CHAINS: Final = {
         ),
         "type nat hook postrouting priority 100;",
     ),
-    # Host ports need the route_localnet sysctl. That would also let other hosts reach the node's 127.0.0.1,
-    # so drop such packets.
+    # Drop packets from other hosts to the node's 127.0.0.0/8. The route_localnet sysctl, which host ports
+    # need, would otherwise let them in.
     "input": Chain(
         ('iifname != "lo" ip daddr 127.0.0.0/8 ct state new,invalid drop',),
         "type filter hook input priority 0;",

@@ -33,13 +33,12 @@ _LOG: Final = get_logger(__name__)
 
 
 class NodeNetwork:
-    """The network between nodes. Traffic to ``cidrs`` (one node CIDR per IP family) and ``other_cidrs`` (the
-    pod and Service CIDRs) never leaves the cluster. ``node_ips`` overrides the addresses if there is only one
-    node.
+    """The network between nodes. They are connected through a separate network namespace, ``router``, which
+    is created with ``folder`` and ``lasting``. Without root, create each node's ``NodeLinuxNamespaces`` with
+    ``within=router``.
 
-    A separate network namespace, the router, connects the nodes. ``folder`` and ``lasting`` are passed to its
-    ``NodeLinuxNamespaces``. In rootless mode, pass that object as ``within`` when creating each node's
-    namespaces.
+    ``cidrs`` holds one node CIDR per IP family, and ``other_cidrs`` holds the pod and Service CIDRs. Traffic
+    to these never leaves the cluster. ``node_ips`` sets fixed IPs, and works only for a single node.
     """
 
     def __init__(
@@ -103,10 +102,10 @@ class NodeNetwork:
 
     async def connect_node(self, machine: NodeLinuxNamespaces, number: int) -> tuple[str, ...]:
         """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
-        IPs.
+        IPs. Raises RuntimeServiceError.
 
-        The IPs are derived from the node's ``number``. A pool would not work, because the nodes of one
-        cluster may run in separate processes. Raises RuntimeServiceError.
+        The IPs are derived from the node's ``number``, so that nodes in separate processes get different IPs
+        without sharing an allocator.
         """
         self._nodes = [*[each for each in self._nodes if each.is_running], machine]
         with suppress(NodeCommandError):
@@ -136,7 +135,7 @@ class NodeNetwork:
         """
         try:
             text = _RESOLV_CONF.read_text(errors="replace")
-        except OSError:  # the host has no name server either
+        except OSError:  # without this file, the host has no name servers to pass on
             return ""
         return _LOOPBACK_NAMESERVER_PATTERN.sub(f"nameserver {self.addresses[0]}", text)
 
@@ -144,8 +143,8 @@ class NodeNetwork:
         """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
         address or no local node is running. Raises OSError or NodeCommandError.
 
-        The socket is opened in a local node's network namespace. The router namespace would not work: it has
-        the same IP in every process, so replies would go to the wrong process.
+        The connection is made from a local node's network namespace, because a node's IP is unique. The IP of
+        ``router`` is the same in every process, so replies to it would reach the wrong process.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:

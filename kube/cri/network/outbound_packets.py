@@ -38,8 +38,8 @@ END
 """A shell script that points the default route at a veth pair, so that this process can read outbound packets
 from the pair's other end.
 
-The script turns ARP off, so that the packets are not addressed to the other end's MAC address. Otherwise the
-kernel would route them again.
+The script turns ARP off. With ARP, the packets would carry the other end's MAC address, so the kernel would
+accept them there and route them again.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""

@@ -16,7 +16,9 @@ _HOP_LIMIT: Final = 64
 
 
 class PacketAddress(NamedTuple):
-    """An IP and port. For ICMP, ``port`` is the echo identifier for the sender and 0 for the receiver."""
+    """An IP and port. ICMP has no ports, so ``port`` holds the echo identifier in the sender's address, and 0
+    in the receiver's.
+    """
 
     ip: str
     port: int

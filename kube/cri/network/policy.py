@@ -33,11 +33,10 @@ _FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = {
     "egress": ("saddr", -1),
     "ingress": ("daddr", 0),
 }
-"""Maps each direction to a pair: the packet's address field that holds the local pod's IP, and the priority
-of the nftables base chain.
+"""Maps "egress" and "ingress" to (the packet field that holds the local pod's IP, the chain's nftables
+priority).
 
-In nftables, ``accept`` applies only to the current base chain. A packet must therefore pass both the egress
-chain and the ingress chain.
+Each direction has its own base chain. A packet that one base chain accepts must still pass the other.
 """
 _MAX_CHAIN_NAME_LENGTH: Final = 200
 """The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""

@@ -58,7 +58,9 @@ def to_network_policy_pod_info(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPo
 
 
 class PeerIPSet(msgspec.Struct, frozen=True):
-    """The IPs of the pods that a policy peer selects. ``namespace`` is empty if the peer has a namespace selector."""
+    """The IPs of the pods that a NetworkPolicy peer selects. They must be in ``namespace``, or, if that is
+    empty, in a namespace that matches ``namespaces``.
+    """
 
     family: Family
     namespace: str

@@ -33,13 +33,13 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""``ip`` commands that put a bridge in front of the VXLAN interface, to force a new route lookup for each
-received packet. Without the bridge, the kernel would reuse the sender's cached route for packets from another
-process on the same host.
+"""``ip`` commands that attach the VXLAN interface to a bridge, which forces a new route lookup for each
+received packet. This matters for packets from another process on the same host: the kernel would otherwise
+reuse the route that it cached for the sender.
 """
 _TUNNEL_ROUTE_METRIC: Final = 2000
-"""The metric of tunnel routes. It is high, so that the kernel prefers a direct route to a local node. Both
-routes can exist briefly after a restart, while the Node object still lists its old tunnel endpoint.
+"""The metric of tunnel routes. It is high, so that the kernel prefers a direct route to a local node. A local
+node can briefly have a tunnel route too, if its Node object is outdated after a restart.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -73,7 +73,7 @@ class TunnelEndpoint(NamedTuple):
 
     @property
     def mac_address(self) -> str:
-        """The MAC address of the interface."""
+        """The MAC address of this endpoint's VXLAN interface."""
         return ":".join(("0a", *(self._short_hash[i : i + 2] for i in range(0, 10, 2))))
 
     @property
@@ -112,7 +112,8 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_TUNNEL_ROUTE_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable_route_command, routes)  # used once a tunnel route is deleted
+        # a fallback for when a CIDR's tunnel route is deleted
+        changes += map(unreachable_route_command, routes)
         await self._run_network_commands_in_batch("ip", changes)
         with suppress(NodeCommandError):  # some entries may already be deleted
             await self._run_network_commands_in_batch(

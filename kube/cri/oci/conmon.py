@@ -69,7 +69,7 @@ class Conmon:
         start, go = os.pipe()
         try:
             async with open_reply_pipe() as (answers, sync), open_reply_pipe() as (ready, attach):
-                os.write(go, b"+")  # let conmon open its socket
+                os.write(go, b"+")  # tell conmon to go ahead and open its attach socket
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
                 errors = await self._spawn_and_read_stderr(command, pipes)
                 if not await ready.readline():

@@ -43,8 +43,9 @@ class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
 
 
 class HostImageService:
-    """An image service that substitutes the host's files for images that match ``rules``, unless
-    ``has_program(image)`` is true. All other images come from the image service ``others``.
+    """An image service that uses the host's files in place of the images that match ``rules``. All other
+    images come from the image service ``others``. So do images that are configured to run a host program, as
+    reported by ``has_program(image)``.
     """
 
     def __init__(
@@ -96,16 +97,16 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a container that uses the host's files as its image. The
-    container gets the user's activated virtual environment if there is one, because ``kube`` itself may run
-    in pipx's.
+    """Returns the environment variables for a container that uses the host's files as its image. The user's
+    activated virtual environment is preferred to the one that ``kube`` runs in, which may be a private one
+    created by pipx.
     """
     variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)
     if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
         variables["VIRTUAL_ENV"] = virtual
     elif site.ENABLE_USER_SITE:
-        # Set this explicitly, because its default depends on HOME, which is overridden below.
+        # Set PYTHONUSERBASE, because Python would otherwise derive it from HOME, which is overridden below.
         variables["PYTHONUSERBASE"] = site.getuserbase()
     programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
     variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))

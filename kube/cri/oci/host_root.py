@@ -1,15 +1,16 @@
-"""Mounts the root file system for a host image: the host's files, with all writes kept in memory.
+"""Mounts the root file system for a container that uses the host's files as its image. All writes are kept in
+memory.
 
 This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
 reads a ``MountPlan`` as JSON from stdin.
 
-The container's root can't be a single overlay of ``/`` in a user namespace, because of two kernel
+A plain overlay of ``/`` does not work in a user namespace, so the script works around two kernel
 restrictions.
 
-A directory that contains a mount can't be overlaid. Such directories are rebuilt entry by entry.
+First, a directory that contains a mount can't be overlaid. Such directories are rebuilt entry by entry.
 
-Directories owned by the host's root user can't be written to. The parent directories of the container's mount
-points are therefore created in the upper layer in advance.
+Second, directories owned by the host's root user can't be written to. The parent directories of the
+container's mount points are therefore created in the overlay's upper layer in advance.
 """
 
 import ctypes
@@ -39,8 +40,8 @@ class MountPlan(TypedDict):
     disks: list[str]
     """The mount points of the file systems to expose in addition to the root file system."""
     code: list[str]
-    """Host paths to make accessible to every user in the container. They may be inside a private home
-    directory or on a tmpfs.
+    """Host paths that every user in the container must be able to access, even if they are inside a private
+    home directory or on a tmpfs.
     """
     targets: dict[str, str]
     """Maps the container path of each mount to its source."""
@@ -78,12 +79,12 @@ class _RootfsBuilder:
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # crun and runc would leave nested mounts writable
+        if self._plan["readonly"]:  # crun and runc would make only the top mount read-only
             for place in self._overlays:
                 _remount_read_only(place)
         _call_libc(
             "umount2", os.fsencode(self._scratch), _MNT_DETACH
-        )  # existing overlays still work after this
+        )  # the overlays keep working after their scratch directory is unmounted
 
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
@@ -109,7 +110,7 @@ class _RootfsBuilder:
         try:
             self._mount_overlay(path)
         except OSError:
-            if not inner:  # the file system type does not support overlays
+            if not inner:  # without nested mounts, the cause is an unsupported file system type
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():
@@ -130,7 +131,8 @@ class _RootfsBuilder:
             if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # os.path.isdir never raises
                 self._create_dir_with_host_attrs(folder, own / "upper" / folder.relative_to(path))
         os.chdir(own)
-        # Pass a descriptor, as a path would need escaping in mount options.
+        # Refer to the directory by file descriptor, because its path would need escaping in the mount
+        # options.
         lower = os.open(path, os.O_RDONLY)
         try:
             options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"

@@ -31,8 +31,8 @@ def main() -> None:
             try:
                 _syscall_or_exit(source, _MOUNT_SETATTR, tree, b"", _EMPTY_PATH, attributes, len(attributes))
             except SystemExit:
-                # Tolerate a failure for Secret volumes, because Linux before 6.3 can't ID-map a tmpfs. Most
-                # Secrets and tokens are world-readable, so they work without the mapping.
+                # Ignore the failure for tmpfs volumes, such as Secrets, which Linux before 6.3 can't ID-map.
+                # Their files are usually world-readable, so they work without the mapping.
                 if not source.startswith(_TMPFS_VOLUMES_PREFIX):
                     raise
             _syscall_or_exit(place, _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(place), _FROM_EMPTY_PATH)

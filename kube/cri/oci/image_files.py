@@ -1,9 +1,9 @@
 """Reads a container's mounted root file system before the container starts. Symlinks never resolve outside of
 that root.
 
-This module is also a script that populates the volumes that an image declares: ``python image_files.py ROOT
-[PATH TARGET]...``. It must run in the node's namespaces. Outside of them, an unprivileged user can't read the
-files of the image's users.
+As a script, this module fills the volumes that an image declares with the image's files: ``python
+image_files.py ROOT [PATH TARGET]...``. The script must run in the node's namespaces, because an unprivileged
+user can read all of the image's files only there.
 """
 
 import errno

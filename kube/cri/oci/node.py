@@ -132,7 +132,9 @@ async def run_test_container(folder: Path, *, in_memory: bool = False) -> str:
 async def _run_test_container(
     machine: NodeLinuxNamespaces, engine: OciRuntimeCli, *, in_memory: bool
 ) -> None:
-    """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises RuntimeServiceError."""
+    """Runs the host's ``true`` program in a test container. The node's directory serves as the OCI bundle.
+    Raises RuntimeServiceError.
+    """
     capabilities, lowest_oom_score = get_process_privileges(machine)
     config = ContainerConfig(
         name="trial",

@@ -1,7 +1,7 @@
 """The init process of a pod whose containers share a PID namespace (``shareProcessNamespace``).
 
-This process only keeps the namespace alive. It runs with an empty root directory. Otherwise, a container with
-ptrace permission could use it to reach the node's files.
+This process only keeps the namespace alive. Its root directory is empty, so that a container with ptrace
+permission can't reach the node's files through this process.
 
 Argument: the directory on which to mount the empty root.
 """

@@ -20,8 +20,9 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 selects the old mount system call. The new one,
-used since util-linux 2.39, limits each option to 256 bytes, or 53 layers.
+"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 makes ``mount`` use the old system call. The
+newer one (the default since util-linux 2.39) limits each option to 256 bytes, which fits only 53 layers in
+``lowerdir``.
 """
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
@@ -69,13 +70,14 @@ others=../rootfs${PWD%/*/*}
 umount -l "$others"/*/rootfs "$others"/*/upper 2>/dev/null || true
 umount -l "$PWD"
 """
-"""A script that builds a root file system from the host's files, with one overlay per top-level directory.
+"""A script that builds a container's root file system from the host's files, with one overlay per top-level
+directory.
 
-In a user namespace, a directory that contains mounts can't be overlaid. It is bind-mounted instead, so the
-container can modify the host's files there, with the user's permissions.
+A directory that contains mounts is bind-mounted instead, because it can't be overlaid in a user namespace.
+The container's writes to such a directory change the host's files, with the user's permissions.
 
-The script unmounts other containers' root file systems from the new tree. Otherwise, each new container would
-double the number of mounts.
+The bind mounts also bring along the root file systems of other containers. The script unmounts these copies,
+or each new container would double the number of mounts.
 """
 
 
@@ -108,9 +110,10 @@ def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
 async def copy_image_declared_volumes(
     machine: NodeLinuxNamespaces, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
-    """Copies the volume directories that the image declares, unless the container already mounts something
-    there. Returns the config with mounts for the copies. The root file system must be mounted. Raises
-    RuntimeServiceError.
+    """Copies each directory that the image declares as a ``VOLUME``, and returns the config with mounts for
+    the copies. Paths where the container has its own mount are skipped.
+
+    The root file system must already be mounted. Raises RuntimeServiceError.
     """
     missing = set(map(_to_absolute_path, volumes)) - {
         _to_absolute_path(mount.container_path) for mount in config.mounts

@@ -219,7 +219,7 @@ class OciRuntime:
         await asyncio.gather(*[self.stop_container(each, 0) for each in self._list_container_ids(sandbox_id)])
         await self._network.detach(sandbox_id)
         sandbox.status = replace(sandbox.status, state=SandboxState.NOT_READY)
-        with suppress(OSError):  # if saving fails, the next start stops the sandbox again
+        with suppress(OSError):  # if this fails, the sandbox is stopped again after a restart
             records.save_record(self._folder / sandbox_id, sandbox)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:

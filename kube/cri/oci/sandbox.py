@@ -180,6 +180,8 @@ def format_resolv_conf(config: DNSConfig) -> str:
 
 
 def _sysctl_path(name: str) -> str:
-    """Converts a sysctl name to its path under /proc/sys. If the name uses slashes as separators, its dots are kept."""
+    """Converts a sysctl name such as ``net.ipv4.ip_forward`` to its path under /proc/sys. A name that is
+    already separated by slashes is returned unchanged.
+    """
     has_dots = "." in name.partition("/")[0]
     return name.translate(str.maketrans("./", "/.")) if has_dots else name

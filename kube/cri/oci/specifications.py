@@ -18,17 +18,19 @@ SPECS_DIR: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL_SPEC_FILE: Final = "original.json"
-"""The file with a container's original process spec. It exists only if crun or runc was given a rewritten spec."""
+"""The file that keeps a container's original process spec if the spec had to be rewritten because of
+non-UTF-8 bytes.
+"""
 
 
 def write_oci_spec(
     machine: NodeLinuxNamespaces, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
-    """Writes a spec to the tmpfs, and creates the symlink ``link`` to it in the bundle. Returns the file's
-    path as seen from this process. Raises OSError.
+    """Writes a spec to the node's tmpfs, and makes ``link`` a symlink to it. Returns the file's path as seen
+    from this process. Raises OSError.
 
-    If ``name`` is ``CONFIG``, ``content`` is a full OCI spec. Otherwise it is a process spec. The container's
-    root file system must be mounted.
+    ``name`` is the file name. ``content`` is a full OCI spec for ``config.json``, and a process spec for any
+    other file. The container's root file system must already be mounted.
     """
     inside = SPECS_DIR / container_id / name
     file = machine.to_host_path(inside)

@@ -55,8 +55,8 @@ class OciStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.get_container(container_id)
         bundle, config = container.bundle, container.record.config
-        # As in containerd, the client is detached when its stdin closes, unless the container has
-        # ``stdin_once`` and no TTY.
+        # As in containerd, closing stdin detaches the client. The exception is a container with
+        # ``stdin_once`` and no TTY, whose client stays attached.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:
             client = connect_unix_socket(bundle / "attach")
@@ -148,7 +148,7 @@ async def _relay_conmon_socket(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # otherwise write_input would close the container's stdin
+        if terminal.has_stdin:  # with no input, write_input would close the container's stdin at once
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(forward_resizes(), name="size")

@@ -73,9 +73,11 @@ def container_rootfs_path(container_id: str, users: PodUserNamespace | None) -> 
 def prepare_idmapped_volumes(
     machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
-    """Returns the config with each volume's source replaced by a new mount point for an ID-mapped mount.
-    Volumes with mount propagation are skipped. So are image volumes, because most kernels can't ID-map an
-    overlay.
+    """Creates a mount point for an ID-mapped mount of each volume. Returns the config with these mount points
+    as the volumes' host paths.
+
+    Volumes with mount propagation are left unchanged. So are image volumes, because they are overlays, which
+    most kernels can't ID-map.
     """
     mounts = []
     for number, mount in enumerate(config.mounts):

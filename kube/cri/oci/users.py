@@ -33,8 +33,8 @@ def resolve_container_user(
         )
     groups = {gid, *context.supplemental_groups}
     if name and context.supplemental_groups_policy is SupplementalGroupsPolicy.MERGE:
-        # Skip the group that is named after the user. That is normally the user's primary group, and
-        # runAsGroup must be able to replace it.
+        # Skip the group with the same name as the user. It is normally the user's primary group, which the
+        # process must not keep if runAsGroup names another.
         others = (fields for fields in _parse_passwd_or_group_lines(group, 4) if fields[0] != name)
         groups.update(int(fields[2]) for fields in others if name in fields[3].split(","))
     return LinuxContainerUser(uid, gid, tuple(sorted(groups)))
@@ -69,5 +69,5 @@ def _parse_passwd_or_group_lines(text: str, count: int) -> Iterator[list[str]]:
 
 
 def _is_number(text: str) -> bool:
-    # Longer numbers may overflow an int64, which Go would reject.
+    # Numbers with 19 or more digits may overflow an int64, and Go would reject them.
     return text.isascii() and text.isdigit() and len(text) < 19

@@ -1,7 +1,8 @@
-"""Containers that run host programs, as configured by the cluster's image rules.
+"""Containers that run programs of the host instead of an image. The cluster's configuration says which
+program runs for which image.
 
-Volumes are not mounted at the paths that the pod requests. Otherwise, a pod could replace a host program by
-mounting a volume over it. Volume paths in the pod's arguments are rewritten to match (see
+Volumes are not mounted at the paths that the pod requests, because a pod could then replace a host program by
+mounting a volume over it. Paths in the pod's arguments are rewritten to the volumes' actual locations (see
 ``kube.cri.programs``).
 """
 
@@ -27,8 +28,8 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The container paths that the kubelet itself mounts. Unlike volumes, these mounts are not relocated, because
-they can't hide a host program.
+"""The mounts that the kubelet adds to containers. They keep their requested paths. Volumes are mounted
+elsewhere, because they could hide a host program.
 """
 
 
@@ -94,8 +95,8 @@ class HostProgramContainerManager(ContainerManager):
     def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """Returns the process spec for an exec command, such as a probe. The command runs a program of the
-        host, so the cluster's image rules must allow it.
+        """Returns the process spec for an exec command, such as a probe. The command is a program on the
+        host, so this raises RuntimeServiceError unless the cluster's owner has allowed it.
         """
         if self.get_container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
             return super().build_exec_spec(container_id, command, terminal=terminal)
@@ -123,7 +124,8 @@ def build_program_config(
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
     """Adapts the container config to run a host program, using this process's environment and working
-    directory. ``files`` lists the single-file mounts whose file names must be preserved. Does no I/O.
+    directory. ``files`` are single-file mounts that must keep the file name from their container path. Does
+    no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

@@ -43,8 +43,8 @@ stdout, ``e`` for stderr or ``x`` for the exit code.
 
 
 class ExternalProgramBridge:
-    """Connects a coroutine or an external program to ``container``. The container itself only runs the shell
-    script SCRIPT.
+    """Lets a coroutine or an external program act as the process of ``container``. The container itself only
+    runs a placeholder shell script (``SCRIPT``).
     """
 
     def __init__(

@@ -21,11 +21,11 @@ _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 
 def main() -> None:
     empty, account, *program = sys.argv[1:]
-    with suppress(OSError):  # without the mount, KUBECONFIG provides the same credentials
+    with suppress(OSError):  # if mounting fails, the program can still use KUBECONFIG
         _enter_new_mount_namespace()
         _mount_service_account(Path(empty), account)
     try:
-        os.execvp(program[0], program)  # noqa: S606  # the program comes from a trusted rule
+        os.execvp(program[0], program)  # noqa: S606  # the user configured this program
     except OSError as error:
         sys.exit(f"{program[0]}: {error.strerror}")
 

@@ -1,7 +1,8 @@
-"""Checks whether a program is listening on a host port.
+"""Checks whether a pod's program is the one that listens on a host port.
 
-Without this check, cluster users could reach any local service on the host through a pod's ports. The check
-works only on Linux. On other systems, only ports that the cluster assigned to the program are forwarded.
+Connections to a pod's port are forwarded to the host only if it is. Otherwise, cluster users could reach any
+local service on the host. The check works only on Linux. On other systems, only ports that the cluster
+assigned to the program are forwarded.
 """
 
 from collections.abc import Iterator

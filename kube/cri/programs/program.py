@@ -61,8 +61,8 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Callbacks for a coroutine that launches a pod's process itself. The ``kube shake`` command uses them,
-    because it needs to kill and restart that process.
+    """Callbacks that let a coroutine launch a pod's process itself. The fault injection command ``kube
+    shake`` uses them, so that it can kill and restart that process.
     """
 
     command: Callable[[Sequence[str]], list[str]]
@@ -74,8 +74,8 @@ class PodProcessLaunchHooks(NamedTuple):
 
 
 class PodProgram:
-    """Gives a coroutine that runs as a container access to its pod. It is passed as the argument: ``async def
-    answer(pod: PodProgram)``.
+    """The argument of a coroutine function that runs as a container, as in ``async def answer(pod:
+    PodProgram)``. It gives access to the pod's environment, ports, files and log.
     """
 
     def __init__(

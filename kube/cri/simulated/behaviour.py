@@ -32,8 +32,8 @@ PREFIX: Final = "sim.kube-actors.dev/"
 KWOK_USAGE_PREFIX: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""The annotation that lists the containers for which no simulated behaviour is defined. The kubelet sets it
-in a ``strict`` simulation. The listed containers fail, unless they run a host program.
+"""The annotation that lists the containers without a defined simulated behaviour. These containers fail,
+unless they run a host program. The kubelet sets it only if the simulation's ``strict`` option is on.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
@@ -150,12 +150,12 @@ def default_behaviour(
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
 ) -> ContainerRunBehaviour:
-    """Returns the behaviour of a container without annotations. ``files`` are the paths that exist in its
-    volumes.
+    """Returns the default behaviour of a simulated container, before annotations are applied. ``files`` are
+    the paths that exist in its volumes.
 
-    If ``plain_commands`` can interpret the command, the command determines the behaviour. Otherwise, init
-    containers exit immediately, and sidecars and ephemeral containers run forever. Regular containers run
-    forever only if the restart policy is Always.
+    Simple shell commands such as ``sleep`` and ``exit`` are interpreted (see ``plain_commands``). With any
+    other command, init containers exit immediately, and sidecars and ephemeral containers run forever.
+    Regular containers run forever only if the restart policy is Always.
     """
     if command and (found := simulate_command(command, variables, files)) is not None:
         return ContainerRunBehaviour(
@@ -177,8 +177,9 @@ def resolve_behaviour(
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
-    """Returns a container's simulated behaviour for the start ``attempt`` (0 is the first start). Random
-    values are seeded with the pod name ``who`` and the ``seed`` annotation. Raises BehaviourError.
+    """Returns the behaviour for one start of a simulated container. ``attempt`` is 0 for the first start.
+    ``who`` is the pod's name, which is combined with the ``seed`` annotation to seed random values. Raises
+    BehaviourError.
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default

@@ -154,7 +154,7 @@ def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> Command
     touched: list[str] = []
     time, code = 0.0, 0
     end: tuple[float, int] | None = None
-    for sign, words in statements:  # keep going after `exit`, to detect unsupported commands
+    for sign, words in statements:  # also scan statements after `exit`, to detect unsupported commands
         if not words or (sign == "&&" and code):
             continue
         name, *arguments = words

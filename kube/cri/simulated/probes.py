@@ -43,7 +43,7 @@ class SimulatedProbes:
     async def _probe_host_program(
         self, container: SimulatedContainer, pod_ip: str, probe: Probe
     ) -> tuple[bool, str]:
-        from kube.cri.probes import Streams, run_network_probe  # noqa: PLC0415  # most clusters have no programs
+        from kube.cri.probes import Streams, run_network_probe  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
         async def dial(_: str, port: int) -> Streams:
             address = await self._runtime.port_address(container.pod.sandbox.uid, port)

@@ -154,7 +154,7 @@ class SimulatedRuntime:
     async def status(self) -> str:
         return ""
 
-    async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:  # noqa: ARG002  # all handlers are the same
+    async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:  # noqa: ARG002  # simulated pods ignore the RuntimeClass handler
         ips: tuple[str, ...] = () if config.host_network else (self._addresses.allocate(),)
         if ips and self._second_addresses is not None and self._second_addresses.has_range:
             ips += (self._second_addresses.allocate(),)
@@ -211,7 +211,7 @@ class SimulatedRuntime:
         self,
         sandbox_id: str,
         config: ContainerConfig,
-        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # already stored on the pod
+        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the sandbox already has its config
     ) -> str:
         pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:

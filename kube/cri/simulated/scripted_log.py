@@ -16,8 +16,8 @@ MAX_LINES: Final = 10_000
 
 
 class SimulatedLogSchedule(NamedTuple):
-    """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. The lines
-    are written once per ``period``, and ``times`` is the number of periods.
+    """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. The whole
+    sequence is written ``times`` times, once every ``period`` seconds.
     """
 
     lines: tuple[tuple[float, str], ...] = ()
@@ -26,7 +26,7 @@ class SimulatedLogSchedule(NamedTuple):
 
 
 def build_periodic_log_schedule(text: str, interval: float, times: float) -> SimulatedLogSchedule:
-    """Returns a script that writes one line of ``text`` every ``interval`` seconds."""
+    """Returns a schedule that logs the lines of ``text``, one every ``interval`` seconds."""
     texts = text.splitlines()
     if times == inf:
         interval = interval or 1.0

@@ -34,8 +34,8 @@ class Script(
 
     A duration is a number of seconds, a string such as ``500ms``, or a distribution.
 
-    A list gives one value per container start. For resource usage and probe results, a list instead gives the
-    values over time.
+    If a field is set to a list, the first value applies to the container's first start, the second to its
+    second start, and so on. For resource usage and probe results, a list instead gives the values over time.
     """
 
     start_delay: Durations | None = None

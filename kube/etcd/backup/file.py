@@ -28,8 +28,8 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""A bbolt file's size is a multiple of this. If a file has 32 extra bytes, etcd's tools treat them as a
-SHA-256 digest.
+"""A bbolt file's size is a multiple of this. If a file is 32 bytes longer than such a multiple, etcd's tools
+treat its last 32 bytes as a SHA-256 digest.
 """
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
@@ -153,8 +153,8 @@ def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
 
 
 def backup_status(path: Path) -> BackupStatus:
-    """Returns a backup's status. The digest is optional here, because a truncated file can also be detected
-    from its bbolt pages. Raises BackupError or OSError.
+    """Returns a backup's status. A file without a trailing digest is accepted, because bbolt's page count
+    also reveals a truncated file. Raises BackupError or OSError.
     """
     size, digest, given = _hash_backup_file(path)
     if given or size % BLOCK_BYTES or not size:
@@ -168,7 +168,7 @@ def backup_status(path: Path) -> BackupStatus:
 
 
 def _compute_status(database: BoltDatabase, *, has_digest: bool) -> BackupStatus:
-    import google_crc32c  # noqa: PLC0415  # only this command needs it
+    import google_crc32c  # noqa: PLC0415  # lazy import: only this command needs the module
 
     crc = keys = revision = 0
     for name, bucket in database.buckets():
@@ -190,7 +190,9 @@ _ARCHIVE_SIGNATURES: Final = (
     (0, b"BZh", "bunzip2"),
     (257, b"ustar", "tar -x"),
 )
-"""Archive formats as (offset, magic bytes, command to unpack). A real backup starts with zeros."""
+"""The signatures of archive formats, as (offset, magic bytes, command to unpack). They detect a backup that
+must be unpacked first. An unpacked backup starts with zeros.
+"""
 
 
 def _hash_backup_file(path: Path) -> tuple[int, bytes, bytes]:

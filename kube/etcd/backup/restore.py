@@ -20,8 +20,8 @@ def restored_cluster_id(digest: bytes, fresh: int) -> int:
     """Returns the cluster ID for a restored store. ``digest`` is the backup's hash, and ``fresh`` is the ID
     that an empty store with the same members would have.
 
-    All members must start from the same state. A member that starts empty or from another backup gets a
-    different ID, and so can't join.
+    The ID depends on the backup, so that a member that starts empty or from another backup can't join the
+    cluster.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
@@ -49,13 +49,11 @@ def bump_revision(backup: Backup, amount: int) -> Backup:
 
 
 def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
-    """Returns the first snapshot for the members of a restored store, with the backup's state and the Raft
-    configuration ``conf``.
+    """Returns the first snapshot of a restored store, with the backup's state and the Raft configuration
+    ``conf``. ``members`` overrides the membership fields of StateSnapshot.
 
-    ``members`` overrides the membership fields of StateSnapshot.
-
-    The snapshot takes the place of log entry 1. A member that joins later therefore can't catch up from the
-    log alone, and is sent a snapshot.
+    The snapshot has log index 1, so the log starts at 2. This makes the leader send a snapshot to any member
+    that joins later, which needs one because the backup's data is not in the log.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     return Snapshot(1, 1, conf, own)

@@ -54,8 +54,8 @@ RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLea
 _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
 _REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""The linearizable methods. Their responses never have an older revision than the client had seen before the
-request.
+"""The linearizable methods. The revision in their response is at least the highest one that the client saw
+before sending the request.
 """
 
 
@@ -231,7 +231,7 @@ class EtcdClient:
 
     def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
         """Validates and records a response header. Raises StoreReplacedError if the cluster ID has changed,
-        or if the revision is older than ``floor``.
+        or if the revision went back below ``floor``, a revision that the client has already seen.
         """
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header

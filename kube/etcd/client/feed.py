@@ -43,8 +43,8 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision that the watch must reach before it gets the requested progress notification, or 0 if
-        none was requested.
+        """The revision that the watch must reach before it is sent a progress notification. It is 0 if no
+        notification was requested.
         """
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
@@ -80,8 +80,8 @@ class SharedFeedWatch(Subscription):
 
 
 class WatchEventFeed:
-    """Distributes the events of one etcd watch stream to many watches. The stream started at revision
-    ``began``, and has delivered all changes up to revision ``position``.
+    """Distributes the events of one etcd watch stream to many watches. ``began`` is the revision at which the
+    stream started. ``position`` is the revision up to which it has delivered all changes.
     """
 
     def __init__(self, position: int) -> None:

@@ -42,11 +42,11 @@ _LAST_REVISION = (1 << 63) - 1
 
 
 class Etcd3Store(RangeReader):
-    """Implements ``kv.Store``. In addition to the documented errors, every method may raise the errors in
-    ``kube.etcd.client.errors``.
+    """Implements ``kv.Store`` on a real etcd. Besides the errors that ``kv.Store`` documents, every method
+    may raise those in ``kube.etcd.client.errors``.
 
-    Errors may lack details that etcd does not return. For example, a CompactedError from a range request has
-    the compacted revision only if this client happens to know it.
+    Some error fields are not filled in, because etcd does not return them. For example, a CompactedError from
+    a range request has the compacted revision only if this client already knows it.
     """
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
@@ -96,7 +96,7 @@ class Etcd3Store(RangeReader):
 
     async def txn(self, txn: Txn) -> TxnResult:
         if self.config.prefix:
-            check_txn(txn, sys.maxsize)  # validate now, as adding the prefix could hide errors
+            check_txn(txn, sys.maxsize)  # check the keys before the prefix is added
         request = self._convert.to_txn_request(txn)
         puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
         asked = RequestErrorContext(
@@ -133,7 +133,7 @@ class Etcd3Store(RangeReader):
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
-        if request.revision > _LAST_REVISION:  # API clients may send any revision, but etcd uses int64
+        if request.revision > _LAST_REVISION:  # the revision is too large for etcd's int64 field
             raise FutureRevisionError(request.revision, self._client.revision)
         message = self._convert.to_range_request(request, serializable=serializable)
         asked = RequestErrorContext(key=request.key, revision=request.revision)

@@ -39,10 +39,10 @@ log = get_logger(__name__)
 
 
 class WatchCursor(Struct):
-    """The position of a watch. ``error`` says why its last stream ended, if one has.
+    """The position of a watch. ``error`` is the error that ended the watch's last gRPC stream, if any.
 
-    ``is_live`` makes the watch start at etcd's current revision instead of replaying history. Events before
-    ``next_revision`` are still dropped. The flag is cleared once the watch is established.
+    If ``is_live`` is true, the watch starts at etcd's current revision instead of replaying history. The flag
+    is cleared once the watch is established. Events before ``next_revision`` are always dropped.
     """
 
     next_revision: int

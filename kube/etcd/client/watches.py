@@ -32,8 +32,8 @@ FORCE_PROGRESS_DELAY = 0.02
 produces an event, which advances the watch to etcd's current revision.
 """
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""The delay to use instead of ``FORCE_PROGRESS_DELAY`` if there is no key prefix. The client then receives an
-event for every etcd revision, so it rarely needs to write a dummy key and can wait longer.
+"""Replaces ``FORCE_PROGRESS_DELAY`` if the client has no key prefix. Such a client receives an event for
+every etcd revision, so it can wait longer before it forces an event by writing a dummy key.
 """
 
 log = get_logger(__name__)
@@ -101,8 +101,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the shared etcd watch stream, opening it at revision ``now`` or later if needed. If this
-        call is cancelled, the new stream stays open until the periodic cleanup closes it.
+        """Returns the shared etcd watch stream. If none is open, opens one at revision ``now`` or later.
+        Cancelling this call does not close the new stream; the periodic cleanup does.
         """
         while True:
             if self._closed:

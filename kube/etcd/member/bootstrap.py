@@ -128,8 +128,8 @@ async def check_not_bootstrapped(
 ) -> None:
     """Asks the peers whether this member has been started before, and raises BootstrapError if so.
 
-    The request has no cluster ID. Peers that were restored from a backup have a new ID, and would reject a
-    request with the old ID.
+    The request omits the cluster ID, so that peers that were restored from a backup also respond. A restore
+    changes the cluster ID, and peers reject requests with the wrong ID.
     """
 
     def was_started_before(response: MembersResponse) -> bool:

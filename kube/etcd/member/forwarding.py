@@ -80,7 +80,7 @@ class ProposalForwarder:
             self._retry(proposals)
             return
         for proposal in proposals:
-            proposal.term = term  # once sent, the leader may commit it in this term
+            proposal.term = term  # the term in which the leader may commit the proposal
         self._batches[self._number] = _ProposalBatch(leader, term, proposals)
 
     def handle_response(self, response: Forwarded, applied_index: int, applied_term: int) -> None:
@@ -105,8 +105,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # Fail any of these proposals that this member has already applied. That happens if it received a
-        # snapshot before the leader's response, and a snapshot does not include the proposals' results.
+        # Fail the proposals whose log entries this member has already applied, because their results are
+        # unknown. This happens if a snapshot with those entries arrived before the leader's response.
         self._proposals.fail_proposals_up_to_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

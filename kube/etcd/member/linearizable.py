@@ -14,8 +14,8 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a read index. It times out when the count of periodic timeout checks reaches
-    ``last_sweep``.
+    """A read that is waiting for a read index. Timeout checks run periodically and are numbered.
+    ``last_sweep`` is the number of the check at which this read times out.
     """
 
     future: "asyncio.Future[Member]"

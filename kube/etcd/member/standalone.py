@@ -90,8 +90,8 @@ class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
 def initial_snapshot(table: MemberTable) -> Snapshot:
     """Returns the snapshot that every member of a new store starts with.
 
-    The snapshot takes the place of log entry 1. A member that joins later therefore can't catch up from the
-    log alone, and must be sent a snapshot. That snapshot tells it the member list.
+    The initial member list is in this snapshot, not in the log, and the log begins at index 2. This forces
+    the leader to send a snapshot to every member that joins later, so that it learns the member list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -127,8 +127,8 @@ class MemberClientRequestHandler(StoreFrontend):
         directory: StoreDirectory | None = None,
         on_removed: Callable[[], None] = lambda: None,
     ) -> None:
-        """Must be called on a running event loop. Either ``storage`` or ``directory`` holds the member's log.
-        Raises ValueError.
+        """Must be called on a running event loop. Pass either ``storage`` or ``directory`` to hold the
+        member's log. Raises ValueError if ``config.replicas`` is not 1.
         """
         if config.replicas != 1:
             raise ValueError(
@@ -188,7 +188,7 @@ class MemberClientRequestHandler(StoreFrontend):
         self, wanted: PendingProposal | QueuedReadIndexRequest | QueuedConfChangeProposal
     ) -> bool:
         """Put an input into the member's mailbox."""
-        return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
+        return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # the member's handler also accepts this request type
 
     @property
     def _member(self) -> Member:
@@ -395,7 +395,7 @@ class MemberClientRequestHandler(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # for a former learner, an earlier attempt has succeeded
+                raise  # if it was a learner, an earlier try already promoted it
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""

@@ -58,9 +58,9 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a request for the member list.
 
-    ``known`` is the first ``Hello.incarnation`` (a random number per start) that the responder received from
-    the requester. It is 0 if the responder has restarted, because the responder may then have forgotten that
-    number.
+    ``known`` lets the requester detect that it has run before. A member without a data directory sends a new
+    random number (``Hello.incarnation``) at each start, and ``known`` is the first such number that the
+    responder received. It is 0 if the responder itself has restarted and may have forgotten the number.
     """
 
     cluster: int

@@ -131,8 +131,8 @@ _SERIALIZABLE_ERRORS: Mapping[str, type[StoreError]] = {
 def serialize_error(error: StoreError) -> ErrorData:
     """Serializes an error for ``Answer.error``.
 
-    An error type that can't be serialized is sent as a timeout error. This tells the caller that the request
-    may have taken effect.
+    An unsupported error type is sent as RequestTimeoutError, because callers treat a timeout as "the request
+    may have taken effect".
     """
     name = type(error).__name__
     return (name, astuple(error)) if name in _SERIALIZABLE_ERRORS else ("RequestTimeoutError", ())

@@ -261,7 +261,7 @@ class TCPNetwork:
     def install_snapshot(self, message: InstallSnapshot) -> bool:
         return self._deliver_to_inbox(message)
 
-    def on_connection_closed(self, incoming: InboundConnection, why: str) -> None:  # noqa: ARG002  # already logged
+    def on_connection_closed(self, incoming: InboundConnection, why: str) -> None:  # noqa: ARG002  # the reason has already been logged
         hello = incoming.hello
         if hello is not None and self._inbound.get(hello.from_) is incoming:
             del self._inbound[hello.from_]

@@ -24,8 +24,8 @@ from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
 
 require_grpc_dependencies(SERVER_MODULES)
 
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # see require_grpc_dependencies
-from google.protobuf.message import Message  # noqa: E402  # see require_grpc_dependencies
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # must follow the check for the optional dependencies
+from google.protobuf.message import Message  # noqa: E402  # must follow the check for the optional dependencies
 
 TABLES: Final = ("fields.tsv", "concurrency.tsv")
 Field: Final = descriptor_pb2.FieldDescriptorProto
@@ -117,7 +117,7 @@ def parse_file_descriptors(text: str) -> dict[str, descriptor_pb2.FileDescriptor
     return files
 
 
-def _add_field(  # noqa: PLR0917  # one parameter per column
+def _add_field(  # noqa: PLR0917  # one parameter per attribute of a protobuf field
     message: descriptor_pb2.DescriptorProto,
     name: str,
     number: int,

@@ -40,7 +40,7 @@ _SECONDS_PER_TIMEOUT_UNIT: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3,
 
 
 class GrpcMethod(Struct, frozen=True):
-    """A method of a service. ``function`` is ``Unary`` or ``Streaming``."""
+    """A method of a gRPC service. ``function`` is its handler, of type ``Unary`` or ``Streaming``."""
 
     path: str
     request: type[Message]

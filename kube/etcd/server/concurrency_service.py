@@ -62,9 +62,9 @@ class LockWaiterQueue:
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the first waiter key and the revision of the read. With the default ``order``, this is the
-        oldest key, which belongs to the lock holder or leader. Keys created after revision ``newest`` are
-        ignored.
+        """Returns the oldest waiter key, which belongs to the lock holder or leader, and the revision of the
+        read. With a descending ``order``, returns the newest key instead. If ``newest`` is set, keys created
+        after that revision are ignored.
         """
         found = await self._store.range(
             self.prefix,

@@ -119,7 +119,7 @@ def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
             return DeleteRange(delete.key, delete.range_end, delete.prev_kv)
         case "request_txn":
             return parse_txn_request(request.request_txn, max_ops)
-    raise KeyNotFoundError(b"")  # etcd's error for an empty operation
+    raise KeyNotFoundError(b"")  # etcd returns this error if no request field is set
 
 
 # ---- results

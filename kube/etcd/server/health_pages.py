@@ -84,8 +84,8 @@ async def _run_health_checks(
 
 
 async def _serve_health(store: LocalStore, query: Query) -> SimpleHttpResponse:
-    """Serves ``/health``, which requires a leader and no alarms except excluded ones. With
-    ``?serializable=true``, no leader is required.
+    """Serves ``/health``. The check fails if there is no leader or an alarm is active. ``?serializable=true``
+    skips the leader check, and ``?exclude=ALARM`` ignores an alarm.
     """
     alone = query.get("serializable") == ["true"]
     try:

@@ -77,7 +77,7 @@ class LeadershipMonitor(RpcAdmissionHook):
     async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
             status = await self._get_status()
-            self._learner = status is None or status.is_learner  # it may have been promoted
+            self._learner = status is None or status.is_learner  # a learner may have been promoted
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":

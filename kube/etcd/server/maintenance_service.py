@@ -22,10 +22,10 @@ class MaintenanceService(GrpcService):
     name = "etcdserverpb.Maintenance"
 
     async def alarm(self, request: messages.AlarmRequest) -> messages.AlarmResponse:
-        """Lists, raises or disarms alarms. Raises RpcError for an unknown alarm type or action.
+        """Lists, activates or deactivates alarms. Raises RpcError for an unknown alarm type or action.
 
-        As in etcd, a request to raise an alarm does nothing if it has no alarm type. A request to disarm
-        applies to one alarm of one member.
+        As in etcd, activating an alarm of type NONE does nothing, and deactivating affects only one alarm of
+        one member.
         """
         try:
             wanted = Alarm(request.memberID, AlarmType(request.alarm))

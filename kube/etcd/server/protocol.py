@@ -32,7 +32,7 @@ class ServerProtocol(asyncio.Protocol):
         came: Callable[["ServerProtocol"], None],
         gone: Callable[["ServerProtocol"], None],
     ) -> None:
-        """Without a dispatcher only HTTP/1 is served."""
+        """If ``dispatcher`` is None, the connection serves only HTTP/1 pages and no gRPC."""
         self._loop = asyncio.get_running_loop()
         self._dispatcher = dispatcher
         self._pages = pages
@@ -101,9 +101,7 @@ class ServerProtocol(asyncio.Protocol):
 
     @property
     def has_http2_preface(self) -> bool:
-        """Whether the client has sent the HTTP/2 preface. This is never true of an HTTP/1 connection, which
-        closes after its first response.
-        """
+        """Whether the client has sent the HTTP/2 preface. Always false for an HTTP/1 connection."""
         return self._http2 is not None and self._http2.greeted
 
     def ping(self) -> None:

@@ -34,8 +34,8 @@ size limit plus its gRPC overhead.
 _MAX_EVENTS_PER_RESPONSE: Final = 1_000
 """The maximum number of events per response, unless a single revision has more."""
 _MAX_BYTES_PER_RESPONSE: Final = 1_048_576
-"""The maximum bytes of keys and values per response, unless a single revision has more. Clients accept 4 MiB
-by default.
+"""The maximum bytes of keys and values per response, chosen to stay below the 4 MiB that gRPC clients accept
+by default. The events of one revision may exceed this limit.
 """
 _MAX_QUEUED_CONTROL_RESPONSES: Final = 128
 """The maximum number of queued control responses before the stream stops reading requests (etcd's ctrlStreamBufLen)."""
@@ -206,7 +206,7 @@ class WatchSession:
         self._ready: dict[StreamedWatch, None] = {}
         """Watches with batches in their queues."""
         self._progress_of: dict[StreamedWatch, None] = {}
-        """The watches that have not yet reported their revision for the client's last progress request."""
+        """The watches that still have to report their revision before the client's progress request can be answered."""
         self._progress_wanted = False
         self._work: asyncio.Future[None] | None = None
         self._control_room: asyncio.Future[None] | None = None
@@ -294,8 +294,8 @@ class WatchSession:
         )
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """Subscribes a watch to the store. If the watch's queue filled up while subscribing, the new
-        subscription is cancelled again.
+        """Subscribes a watch to the store. If the watch is paused in the meantime because its queue is full,
+        the subscription is cancelled.
         """
         handle = await self._store.watch(
             watch.key,
@@ -404,9 +404,9 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Take the ready watches and the progress revision together, before any await. The progress
-            # notification must not cover events that arrive later, because those are sent in the next
-            # iteration.
+            # Choose the watches to send and the progress revision together, with no await in between.
+            # Otherwise, the progress notification could report a revision whose events have not been sent
+            # yet.
             round_, self._ready = self._ready, {}
             progress = self._pop_due_progress_revision()
             while self._control:

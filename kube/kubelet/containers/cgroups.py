@@ -41,7 +41,7 @@ class CgroupManager:
         folder = self._mount
         for part in Path(path.lstrip("/")).parts:
             for controller in _CONTROLLERS:
-                with suppress(OSError):  # reported later, when ``create`` sets the limit
+                with suppress(OSError):  # ``create`` fails later if it needs the controller
                     (folder / "cgroup.subtree_control").write_text(f"+{controller}")
             folder /= part
             folder.mkdir(exist_ok=True)

@@ -1,7 +1,7 @@
 """Builds a container's environment variables and expands them in its command.
 
-Follows ``makeEnvironmentVariables`` in pkg/kubelet/kubelet_pods.go, including ``$(NAME)`` expansion. Missing
-objects and keys are detected earlier, in ``prerequisites``.
+Follows ``makeEnvironmentVariables`` in pkg/kubelet/kubelet_pods.go, including ``$(NAME)`` expansion. The
+``pods.prerequisites`` module has already checked that the required ConfigMaps, Secrets and keys exist.
 """
 
 import re

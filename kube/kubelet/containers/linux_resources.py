@@ -76,7 +76,7 @@ def build_pod_cgroup_resources(pod: Pod) -> LinuxContainerResources:
     qos = get_pod_qos_class(pod)
     if qos == "BestEffort":
         return LinuxContainerResources(cpu_shares=MIN_SHARES)
-    limits = pod_limits(replace(pod, status=_NO_STATUS))  # ignore the old limits in the status
+    limits = pod_limits(replace(pod, status=_NO_STATUS))  # use only the limits in the spec
     cpu, memory = limits.get("cpu", 0) // _NANOS_PER_MILLI, limits.get("memory", 0) // _NANOS_PER_UNIT
     spec = pod.spec
     own = () if spec.resources is None else spec.resources.limits
@@ -123,8 +123,8 @@ def is_critical_pod(pod: Pod) -> bool:
 
 
 def _leftover_memory_per_container(pod: Pod) -> int:
-    """Returns each container's equal share of the pod-level memory request that is left after subtracting the
-    containers' own requests.
+    """Subtracts the containers' memory requests from the pod-level memory request, and divides the rest by
+    the number of containers.
     """
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
@@ -137,8 +137,8 @@ def _leftover_memory_per_container(pod: Pod) -> int:
 
 
 def _get_quantity_in_units(quantities: Mapping[str, Quantity], name: str, unit: int = _NANOS_PER_UNIT) -> int:
-    """Returns the named quantity as a multiple of ``unit``, rounded up. ``unit`` is in billionths of the base
-    unit. A missing quantity counts as 0.
+    """Returns the named quantity divided by ``unit`` and rounded up, or 0 if it is missing. ``unit`` is in
+    nano-units: 10**9 gives bytes or cores, and 10**6 gives millicores.
     """
     found = quantities.get(name)
     return 0 if found is None else -(-parse_quantity(found) // unit)

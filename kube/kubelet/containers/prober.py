@@ -41,8 +41,8 @@ class ProbeRunner(Protocol):
     """Runs exec, HTTP, TCP and gRPC probes. Calls may use the network and raise RuntimeServiceError."""
 
     def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
-        """Returns whether the pod's annotations control the container's readiness, so that it must be probed
-        even without a readiness probe.
+        """Returns whether the pod's annotations simulate the container's readiness. If so, the container must
+        be probed even if it has no readiness probe.
         """
 
     async def probe(self, kind: Kind, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
@@ -107,10 +107,10 @@ IMPLIED_READINESS: Final = Probe(period_seconds=1, failure_threshold=1, success_
 
 
 class ContainerProbes:
-    """The probes of one container instance, which started at ``started_at``.
+    """The probes of one container instance. ``started_at`` is the container's start time.
 
-    If the kubelet restarted while the container was running, the initial ``started`` and ``ready`` values
-    come from the pod's status. They apply until a probe returns a different result.
+    ``started`` and ``ready`` are the initial results of the startup and readiness probes. After a kubelet
+    restart, they are taken from the pod's status.
     """
 
     __slots__ = ("probers",)

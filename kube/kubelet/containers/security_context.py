@@ -115,8 +115,8 @@ def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
 def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
-    A hash of the pod's UID selects one of 65,533 ID ranges. Collisions are rare, so nodes that share a host
-    don't need to coordinate.
+    The pod's range of host user IDs is one of 65,533, chosen by hashing its ``metadata.uid``. Two pods rarely
+    get the same range, so nodes that share a host don't need to coordinate.
     """
     if pod.spec.host_users is not False:
         return UserNamespace()

@@ -56,10 +56,11 @@ for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
 done
 rm -rf --one-file-system -- "$@"
 """
-"""A script that removes a pod's directories, unless a host directory is still mounted inside them.
+"""A shell script that unmounts a pod's volumes and removes its directories. If an unmount fails, it removes
+nothing.
 
-The script runs in the node's namespaces, because a rootless process can't delete the files of container users
-from outside.
+The script runs in the node's Linux namespaces. Outside of them, a non-root process can't delete files that
+belong to a container's user.
 """
 
 
@@ -283,7 +284,7 @@ class ContainerManager:
             self._limits[key] = limits
         if parent and not waiting:
             for each in status.containers:
-                if each.state is ContainerState.EXITED:  # a leftover cgroup could block a lower pod limit
+                if each.state is ContainerState.EXITED:  # its cgroup could block lowering the pod's limit
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole

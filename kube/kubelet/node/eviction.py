@@ -32,7 +32,9 @@ _SIGNALS: Final = {
     "imagefs.inodesFree": (INODES, DISK_PRESSURE),
     "pid.available": (PIDS, PID_PRESSURE),
 }
-"""Maps each eviction signal to the resource to reclaim and the node condition. Memory has the highest priority."""
+"""Maps each eviction signal to the resource that it measures and the node condition that it sets. The entries
+are in priority order.
+"""
 
 
 class SignalObservation(msgspec.Struct, frozen=True):

@@ -37,8 +37,8 @@ from kube.kubelet.objects.watch import ObjectWatch
 RETRY_BACKOFF: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
-"""Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval, so that the store can
-batch the writes of many nodes.
+"""Heartbeat times are rounded so that many nodes write at once and the store can batch their writes. The
+rounding step is this fraction of the heartbeat interval.
 
 The value is deliberately not a round number. Otherwise, heartbeats would coincide with other timers and
 affect the order of events in a simulation.
@@ -185,8 +185,8 @@ class NodeHeartbeat:
         a multiple of ``_period``.
         """
         state = self._state
-        # Pulling an image that the node already has also wakes this loop. Compare the image lists to see
-        # whether anything really changed.
+        # Compare the image lists, because ``wait_for_change`` also returns after a pull of an image that the
+        # node already had.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period

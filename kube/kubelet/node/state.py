@@ -61,9 +61,9 @@ class NodeState:
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
-        """``helper`` creates the RuntimeHelper, and is required if containers have real files. ``registrar``
-        is the client that registers the Node; unlike a kubelet, it may set restricted labels. ``simulation``
-        provides the annotations that control simulated pods.
+        """``helper`` creates the RuntimeHelper, and is required if containers need files on disk.
+        ``registrar`` is the API client that registers the Node. It may set node labels that a kubelet's own
+        client may not. ``simulation`` provides the annotations that control simulated pods.
         """
         self.config = config
         self.runtime = runtime
@@ -74,14 +74,12 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR to set when the Node is first registered, if known in advance. It is not used to
-        register the Node again after a deletion, because another node may have received the CIDR by then.
+        """The pod CIDR for the Node's first registration, if known in advance. If the Node is deleted and
+        registered again, this CIDR is not reused, because another node may have it by then.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
-        """Caches the last pod passed to ``script`` and its annotations, because each pod sync looks them up
-        several times.
-        """
+        """Caches the last argument and result of the ``script`` method, which is called several times per pod sync."""
         self.runtime_version = f"{runtime.name}://{runtime.version}"
         self.node = NO_NODE
         """The newest known version of the Node."""

@@ -39,7 +39,9 @@ def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> PodAdmissionRejection | No
 
 
 def normalize_sysctl_name(name: str) -> str:
-    """Converts a sysctl name to dot-separated form. In the slash-separated form, segments may contain dots."""
+    """Converts a slash-separated sysctl name to dot-separated form by swapping slashes and dots:
+    ``net/ipv4/conf/eth0.1`` becomes ``net.ipv4.conf.eth0/1``.
+    """
     has_slashes = "/" in name and "." not in name.partition("/")[0]
     return name.translate(str.maketrans("/.", "./")) if has_slashes else name
 

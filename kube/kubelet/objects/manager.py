@@ -56,9 +56,9 @@ class ReferencedObjectReader:
 
 
 class _PodsWaitingForObject(NamedTuple):
-    """The pods that are waiting for one object to change. ``seen`` is the last resource version, or empty if
-    the object was missing. ``pods`` maps each pod UID to whether the pod should also be notified of a
-    deletion.
+    """The pods that are waiting for one object to change. ``seen`` is the object's last known resource
+    version, or empty if it was missing. ``pods`` maps each pod UID to a flag: whether deleting the object
+    also counts as a change.
     """
 
     seen: str

@@ -45,10 +45,10 @@ class KillAction(Struct, frozen=True):
 
 
 class PodActions(Struct, frozen=True):
-    """The actions for one sync step. ``finished`` means that no container will run again, so any running
-    sidecars must be stopped.
+    """The actions for one step of a pod sync.
 
-    ``reset`` means that all containers must be removed in ``container_removal_order`` and restarted in the
+    If ``finished`` is true, no container will run again, so any running sidecars must be stopped. If
+    ``reset`` is true, all containers must be removed (see ``container_removal_order``) and restarted in the
     same sandbox.
     """
 
@@ -117,9 +117,9 @@ def _exit_restarts_all_containers(container: Container, known: ContainerStatus |
 
 
 def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
-    """Returns all containers in the order in which RestartAllContainers removes them. The containers that
-    triggered the restart come last. That way, a kubelet that restarts midway still sees the trigger and
-    finishes the job.
+    """Returns all containers in the order in which RestartAllContainers removes them. The containers whose
+    exit triggered the restart come last. If the kubelet restarts midway, it still finds them and resumes the
+    removal.
     """
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []

@@ -73,7 +73,7 @@ class ContainerStarter:
                 if reference is not None:
                     self._node.record_event(reference, events.STARTED_CONTAINER, "Container started")
         if not self.under_way:
-            self.under_way.clear()  # unlike pop(), clear() frees the dict's memory
+            self.under_way.clear()  # an emptied dict keeps its memory until it is cleared
 
     async def start(
         self,

@@ -64,8 +64,8 @@ WaitingReasons = Mapping[str, tuple[str, str]]
 
 
 class PodStatusInputs(Struct, frozen=True):
-    """The inputs, other than the pod, from which a pod status is computed. If ``ended`` is set, it overrides
-    the pod's phase, reason and message, for example when the pod is past its deadline.
+    """Everything besides the pod that is needed to compute its status. ``ended`` is an optional (phase,
+    reason, message) to report instead of the computed values, for example when the pod is past its deadline.
     """
 
     runtime: RuntimeStatus
@@ -234,8 +234,8 @@ def _last_termination_state(
         return _RESTART_ALL_TERMINATED_STATE
     if before is None:
         return _NO_STATE
-    # Compare the IDs without their ``runtime://`` prefix. The prefix changes when pods are copied from a real
-    # cluster.
+    # Check whether the old status belongs to another container instance. Ignore the ID's ``runtime://``
+    # prefix, which differs if the pod was copied from a real cluster.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state

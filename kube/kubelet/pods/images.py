@@ -45,10 +45,12 @@ class ImagePuller:
     async def ensure_image(
         self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
     ) -> tuple[str | None, float | None]:
-        """Returns (image ID, None) if the node has the image. Returns (None, None) while a pull is in
-        progress, and otherwise (None, time of the next attempt).
+        """Pulls the container's image if necessary. Returns one of:
+        - (image ID, None) if the node has the image.
+        - (None, None) while a pull is in progress.
+        - (None, time of the next attempt) otherwise.
 
-        With the Always pull policy, an image is pulled again after ``discard_pull_results``. Raises
+        With the Always pull policy, a pull is reused until ``discard_pull_results`` is called. Raises
         RuntimeServiceError.
         """
         if container.image in self._pulling:
@@ -82,7 +84,9 @@ class ImagePuller:
         return self._node.runtime.name == PROCESS and is_host_program_image(image)
 
     def discard_pull_results(self, images: Iterable[str]) -> None:
-        """Forgets that these images were just pulled. Called when a container starts with them."""
+        """Forgets the completed pulls of these images when a container starts, so that the Always pull policy
+        pulls them again for the next start.
+        """
         for image in images:
             self._pulled.pop(image, None)
 

@@ -25,8 +25,8 @@ from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_SYNC_ITERATIONS: Final = 64
-"""The maximum number of iterations of the loop in ``sync_pod``. It must exceed the number of containers that
-a pod starts one after another.
+"""The maximum number of loop iterations in one ``sync_pod`` call. Containers that start sequentially, such as
+init containers, need one iteration each, so this must exceed their number.
 """
 MIN_RESTART_ALL_INTERVAL: Final = 1.0
 """The minimum seconds between two restarts of all of a pod's containers (RestartAllContainers). The value

@@ -126,7 +126,9 @@ def _compute_pod_resources(
     overhead: Mapping[str, Quantity],
     claims: tuple[NodeAllocatableResourceClaimStatus, ...],
 ) -> ResourceRequirements:
-    """The memoized part of ``_pod_level_resources_for_status``. Pods from the same template pass equal arguments."""
+    """Computes the pod-level resources for the status. The result is cached, so pods from the same template
+    share it.
+    """
     spec = PodSpec(
         containers=containers, init_containers=init_containers, resources=resources, overhead=overhead
     )

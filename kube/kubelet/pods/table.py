@@ -18,8 +18,8 @@ class PodWorkerTable(dict[str, "PodWorker"]):
         return [worker.pod_with_latest_status for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        """Finds a pod by name, or returns None. A deleted pod is not returned unless it is a static pod,
-        whose mirror pod stays in the API until its containers have stopped.
+        """Finds a pod by name. Returns None if the pod is unknown or was deleted. A removed static pod is
+        still returned, because its mirror pod stays in the API until its containers have stopped.
         """
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata

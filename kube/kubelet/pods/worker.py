@@ -169,8 +169,8 @@ class PodWorker:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
     async def _has_lost_containers(self) -> bool:
-        """Returns whether the pod's containers were lost while the kubelet was down, and may not be restarted
-        under the restart policy.
+        """Returns whether the pod has ended while the kubelet was down: its containers are gone, and its
+        restart policy forbids restarting them.
         """
         await self._runtime.refresh_status()
         return is_phase_terminal(self._generate_status(terminal=False).phase)
@@ -202,7 +202,7 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # a failed stop clears ``_kill`` and retries by itself
+        if self._kill is not None:  # None if the stop failed, which has its own retry
             self._schedule_sync(due - self._node.clock.now())
 
     def _effective_grace_period(self) -> float:
@@ -281,14 +281,14 @@ class PodWorker:
             self._dirty = True
             return
         version = written.metadata.resource_version
-        if version and version == self.pod.metadata.resource_version:  # static pods have no resource version
+        if version and version == self.pod.metadata.resource_version:  # the version is empty for static pods
             written = self.pod  # reuse the copy from the watch
         self._written = written.status
         if self.pod is pod or _resource_version(written) > _resource_version(self.pod):
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # ``update`` won't trigger a sync for this version
+                self._dirty = True  # ``update`` will skip this version as already seen
 
     # Notifications from the kubelet
 
@@ -331,8 +331,8 @@ class PodWorker:
         self._runtime.pod = self.with_allocated_resources(pod)
 
     def _reuse_watch_cache_pod_object(self, same: Pod) -> None:
-        """Replaces the stored pod with the watch's copy of the same version. This saves memory, because the
-        watch cache keeps its copy anyway.
+        """Replaces ``self.pod`` with an equal object from the watch. The watch cache holds that object
+        anyway, so sharing it saves memory.
         """
         old, self.pod = self.pod, same
         if self._written is old.status:

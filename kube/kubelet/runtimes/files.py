@@ -1,5 +1,5 @@
-"""Builds environment variables and volume contents from API objects. Used both for real containers and for
-host programs.
+"""Builds environment variables and volume contents from API objects. Used for real containers, and for
+simulated containers that run a program on the host.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
@@ -50,8 +50,9 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts. Variables from the container's spec
-        override ``defaults`` and ``services``, and may refer to those in ``services``.
+        """Resolves the container's environment, command and mounts. ``defaults`` and ``services`` are
+        additional environment variables, which the container's own variables override. The container's
+        variables may use ``$(NAME)`` to refer to those in ``services``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)

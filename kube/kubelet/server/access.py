@@ -24,8 +24,8 @@ _SUBRESOURCES: Final = {
     "logs": ("log",),
     "checkpoint": ("checkpoint",),
 }
-"""Maps the first segment of a request path to Node subresources. A user needs permission for any one of them.
-Other paths need the ``proxy`` subresource.
+"""Maps the first segment of a request path to the Node subresources that authorize the request. Permission
+for one of them is enough. Paths that are not listed need ``nodes/proxy``.
 """
 
 
@@ -34,8 +34,8 @@ def subresources_for_path(path: str) -> tuple[str, ...]:
 
 
 class KubeletAuth(DelegatingAuth):
-    """Authorizes kubelet API requests, using TokenReviews and SubjectAccessReviews. Every node has permission
-    to create those.
+    """Checks kubelet API requests by creating TokenReviews and SubjectAccessReviews, which every node is
+    allowed to do.
     """
 
     def __init__(self, client: TypedClient, node: str, clock: Clock) -> None:

@@ -100,7 +100,7 @@ class KubeletServer:
         return None
 
     def _create_stats_handler(self) -> "StatsHandler":
-        from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # a dozen modules that few clusters need
+        from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # lazy import: few clusters serve pod statistics
 
         return StatsHandler(self._node, self._pods.pods, self._pods.iter_container_probers)
 

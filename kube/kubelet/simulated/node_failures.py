@@ -26,8 +26,8 @@ else:
 FailureKind = Literal["power", "partition", "heartbeats", "slow"]
 
 MIN_FAILURE_INTERVAL: Final = 0.001
-"""The minimum time in seconds between the starts of two failures of a node, so that failures can't keep the
-process busy.
+"""The minimum seconds from the start of one node failure to the start of the next. Without a minimum,
+back-to-back failures could use all of the CPU.
 """
 
 

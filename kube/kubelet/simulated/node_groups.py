@@ -32,7 +32,7 @@ MAX_NODE_PROVISION_SECONDS: Final = 900.0
 """The autoscaler deletes a machine that is not Ready after this many seconds (--max-node-provision-time)."""
 EXPANDERS: Final = ("least-waste", "least-nodes", "most-pods", "price", "priority", "random")
 _POD_COUNT_RESOURCE: Final = "pods"
-"""The name of the pod count resource. It is valid in a node's capacity, although containers can't request it."""
+"""The resource name for the number of pods. A node's capacity may list it, but containers can't request it."""
 _TAINT_EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
@@ -124,7 +124,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         )
 
     def zones_by_fewest_nodes(self, nodes: Counter[str]) -> list[str]:
-        """Returns the group's zones, sorted by fewest nodes first. A group without zones returns one empty string."""
+        """Returns the group's zones in ascending order of their node counts, which ``nodes`` holds. Returns
+        ``[""]`` if the group has no zones.
+        """
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 
 
@@ -146,7 +148,7 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
     expander: str = "least-waste"
     """A comma-separated list of expanders. Each expander breaks the ties of the previous one."""
     scale_down_utilization_threshold: Annotated[float, Meta(ge=0, le=1)] = 0.5
-    """A node may be removed if the requested fraction of its resources (0 to 1) is below this threshold."""
+    """A node may be removed if its pods request less than this fraction (0 to 1) of its resources."""
     scale_down_unneeded_time: AnyTime = 600.0
     """How long a node must be unneeded before it is removed, in seconds or as a string such as ``10m``."""
     scale_down_delay_after_add: AnyTime = 600.0

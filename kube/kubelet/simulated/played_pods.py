@@ -1,5 +1,5 @@
-"""Provides logs, exec and resource usage for pods that KWOK Stages manage, although no container runtime runs
-them.
+"""Simulates logs, exec and resource usage for pods that are managed by KWOK Stages. No container runtime runs
+these pods.
 
 A pod's state is read from its API status. Its annotations define its log output, command output and resource
 usage.

@@ -34,8 +34,8 @@ _POD_TEMPLATE_HASH_LABEL: Final = "pod-template-hash"
 
 
 class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A rule that applies a script to the pods that match all of its fields. In names, ``*`` matches any
-    string. Raises FieldError if a value is invalid.
+    """A rule that defines the simulated behaviour of the pods that match all of its conditions. In name
+    patterns, ``*`` matches any string. Raises FieldError if a value is invalid.
     """
 
     namespace: str = "*"
@@ -51,9 +51,9 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     image: str = ""
     """If set, ``script`` applies only to the containers whose image matches this pattern."""
     script: Script = Script()
-    """The script for all containers of a pod."""
+    """The simulated behaviour of all containers in a matching pod."""
     containers: Mapping[str, Script] = EMPTY_MAP
-    """Scripts for individual containers, by container name."""
+    """The simulated behaviour of individual containers, by container name."""
 
     def __post_init__(self) -> None:
         given = self.labels
@@ -84,8 +84,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
     def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule applies to this container of a matching pod. A rule that defines no
-        behaviour still applies, and gives the container the default behaviour.
+        """Returns whether the rule applies to this container, assuming that its pod matches. An empty rule
+        applies too, and gives the container the default behaviour.
         """
         if self.containers and not self.script.specified_fields_as_strings:
             return container.name in self.containers
@@ -123,7 +123,7 @@ def _owner_names(pod: Pod) -> Iterator[str]:
 
 
 def find_containers_without_behaviour(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
-    """Returns the containers that have neither script annotations nor a matching rule."""
+    """Returns the containers whose simulated behaviour is defined by neither an annotation nor a rule."""
     own = [rule for rule in rules if rule.matches_pod(pod)]
     return [
         each
@@ -134,8 +134,8 @@ def find_containers_without_behaviour(pod: Pod, rules: Sequence[PodRule]) -> lis
 
 
 def build_simulation_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
-    """Returns the pod's annotations plus the script annotations from matching rules. The pod's own
-    annotations take precedence over rules, and earlier rules over later ones.
+    """Returns the pod's annotations, plus the simulation settings of matching rules as further annotations.
+    The pod's own annotations override rules, and earlier rules override later ones.
     """
     own = pod.metadata.annotations
     usage = {

@@ -83,8 +83,8 @@ def _build_container_config(
 def _current_and_previous_statuses(
     uid: str, container: Container, status: ApiStatus
 ) -> Iterator[ContainerStatus]:
-    """Yields the container's latest instance and the previous one. While a container waits to restart, its
-    latest instance is in ``lastState``.
+    """Yields the runtime statuses of the container's latest run and the run before it. While a container
+    waits to restart, its latest run is in ``lastState``.
     """
     attempt = status.restart_count
     for state in (status.state, status.last_state):

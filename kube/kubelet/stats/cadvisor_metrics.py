@@ -54,13 +54,13 @@ _METRICS: Final[dict[str, tuple[str, Labels]]] = {
         for how, who in (("stalled", "all processes waited"), ("waiting", "a process waited"))
     },
 }
-"""Maps each metric name to its help string and its extra labels, which come after ``_OWNER_LABELS``."""
+"""Maps each metric name to its help string and the labels that it has in addition to ``_OWNER_LABELS``."""
 _MACHINE_LABELS: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _CgroupUsage(Struct, frozen=True):
-    """The usage of a node, pod or container cgroup. ``owner`` holds the values for ``_OWNER_LABELS``. For a
-    pod, the container labels are empty. For a node, only ``id`` is set.
+    """The usage of a node, pod or container cgroup. ``owner`` holds the metric label values that identify the
+    cgroup (see ``_OWNER_LABELS``). Labels that don't apply to a node or pod are empty.
     """
 
     owner: Labels

@@ -1,5 +1,5 @@
-"""Overrides the resource usage that annotations define for simulated containers with values from other API
-objects. Does no I/O.
+"""Applies KWOK's ResourceUsage objects to simulated containers, overriding the usage that pod annotations
+define. Does no I/O.
 """
 
 from collections.abc import Callable, Mapping
@@ -18,8 +18,8 @@ def override_measured_usage(
     before: Mapping[str, CpuUsage],
     now: float,
 ) -> PodSandboxStats:
-    """Overrides the containers' measured usage with the values that ``usage`` returns for each container
-    name. ``before`` maps each container ID to its last CPU sample.
+    """Replaces each container's usage in ``stats`` with ``usage(container_name)``. ``before`` maps each
+    container ID to its previous CPU sample.
     """
     containers = [
         _override_container_usage(each, usage(each.name), before.get(each.id), now)

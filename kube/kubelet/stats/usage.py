@@ -55,7 +55,7 @@ class UsageCollector:
         """
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
-        """The last CPU sample of each container whose usage is declared in an API object, by container ID."""
+        """Each container's last CPU sample after KWOK's ResourceUsage objects were applied, by container ID."""
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
         """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""

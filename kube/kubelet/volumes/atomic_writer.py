@@ -111,7 +111,7 @@ def _read_existing_files(folder: Path) -> dict[str, bytes]:
 
 def _write_file(path: Path, file: FileProjection) -> None:
     path.write_bytes(file.data)
-    path.chmod(file.mode)  # the mode of a new file would depend on the umask
+    path.chmod(file.mode)  # set the exact mode, regardless of the umask
     if file.owner is not None and sys.platform != "win32":
         if os.geteuid() == 0:
             with suppress(PermissionError):  # root may lack the capability

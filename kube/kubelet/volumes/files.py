@@ -18,7 +18,9 @@ DEFAULT_MODE: Final = 0o644
 def map_keys_to_volume_files(
     data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None
 ) -> Files:
-    """The files for ``items``, or one for each key if ``items`` is empty. ``mode`` is the volume's defaultMode."""
+    """Returns a file for each key that ``items`` selects from ``data``, or for all keys if ``items`` is
+    empty. ``mode`` is the volume's defaultMode.
+    """
     default = DEFAULT_MODE if mode is None else mode
     chosen = {
         item.path: FileProjection(data[item.key], default if item.mode is None else item.mode)
@@ -50,11 +52,10 @@ def mount_path(mount: VolumeMount) -> str:
 
 
 def nested_mount_points(pod: Pod, volume: str) -> Iterator[str]:
-    """Yields the directories in a volume where containers mount other volumes. The container engine can't
-    create them inside a read-only mount.
+    """Yields the mount points of other volumes that lie inside this volume. The kubelet must create these
+    directories, because the container engine can't if the outer mount is read-only.
 
-    Mounts with a subPath are skipped, because their mount point may have to be a file. The container engine
-    creates those.
+    Mounts with a subPath are left to the container engine, because their mount point may have to be a file.
     """
     for container in all_containers(pod.spec):
         whole = [each for each in container.volume_mounts if not each.sub_path and not each.sub_path_expr]

@@ -89,8 +89,8 @@ class VolumeManager(ABC):
 
     @abstractmethod
     async def _prepare_sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
-        """Returns the path to mount for the subPath ``part`` of a volume. ``place`` is a reserved path in the
-        pod's directory that may be used as an intermediate mount point.
+        """Returns the path to mount for the subPath ``part`` of a volume. If an implementation needs a bind
+        mount, it may create it at ``place``, which is in the pod's directory.
         """
 
     @abstractmethod
@@ -267,7 +267,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # an object that has already changed triggers a sync
+            ) in seen:  # the watch also reports changes made since the read
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )

@@ -18,10 +18,10 @@ def set_volume_ownership(
     folder: Path, group: int | None, *, read_only: bool = False, policy: str | None = None
 ) -> None:
     """Applies the fsGroup to a directory recursively. ``policy`` is the pod's fsGroupChangePolicy.
-    ``read_only`` is true if the kubelet wrote the files.
+    ``read_only`` is true for volumes that only the kubelet writes, such as ConfigMaps. Raises OSError.
 
-    Only root can give files to an arbitrary group. Without root, read-only files are made world-readable
-    instead, and a world-writable directory is left unchanged. Raises OSError.
+    A non-root process can't assign an arbitrary group. It makes a read-only volume world-readable instead,
+    and skips a directory that is already world-writable.
     """
     if group is None:
         return

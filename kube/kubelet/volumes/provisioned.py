@@ -1,8 +1,8 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The PersistentVolumes name the same host paths as in a kind cluster. The data is actually stored in the
-cluster's directory, because all nodes share the host's file system. Volumes from older releases stay at the
-literal host path.
+The PersistentVolumes show the same hostPath as in a kind cluster. Because all nodes share the host's file
+system, the data is actually kept in the cluster's directory. Only volumes that older kube-actors releases
+created are really at the hostPath.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -42,7 +42,7 @@ class ProvisionedVolumes:
         if not path.exists():
             self.folder.mkdir(mode=0o700, exist_ok=True)
             path.mkdir()
-            path.chmod(0o777)  # the mode of a new directory would depend on the umask
+            path.chmod(0o777)  # make it world-writable, regardless of the umask
         return path
 
     async def reclaim(self, deleted: PersistentVolume) -> None:
@@ -59,9 +59,10 @@ class ProvisionedVolumes:
 
 
 def provisioned_directory_name(volume: PersistentVolume) -> str:
-    """Returns the directory name of a provisioned volume, or an empty string for other volumes. Only the
-    volume's path is checked, so a user can reach retained data by creating a new PersistentVolume with the
-    same path.
+    """Returns the directory name of a provisioned volume, or an empty string for other volumes.
+
+    A provisioned volume is recognized by its hostPath alone. This lets a user reuse retained data by creating
+    a new PersistentVolume with the same path.
     """
     source = volume.spec.host_path
     path = PurePosixPath("" if source is None else source.path)

@@ -31,11 +31,11 @@ for name in $2; do
     fi
 done
 """
-"""A shell script that resolves a subPath. It changes into the subPath's directory and sets ``entry`` to the
-name to open there. Using the working directory prevents a container from redirecting the script with a
-symlink later.
+"""A shell script that resolves a subPath. It changes into the subPath's directory and sets ``$entry`` to the
+file's name, or to ``.`` for a directory. Later commands use relative paths, so a container can't redirect
+them by replacing a directory with a symlink.
 
-If the mount target ``place`` is set, missing directories are created with the volume's mode.
+If a mount target is given (``$place``), missing directories are created with the volume's mode.
 """
 _BIND_MOUNT_SCRIPT: Final = f"""{_RESOLVE_SUB_PATH_SCRIPT}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -47,10 +47,10 @@ if [ "$entry" = . ]; then mkdir "$place"; else : >"$place"; fi
 mount --no-canonicalize --bind "/proc/self/cwd/$entry" "$place"
 is_mounted
 """
-"""A script that bind-mounts the subPath without opening it, because it may be a socket or a pipe.
+"""A shell script that bind-mounts a subPath. It never opens the subPath, which may be a socket or a pipe.
 
-An existing mount is replaced if the file has changed, as after a ConfigMap update. The script fails if a
-container swaps the subPath for a symlink in the meantime.
+An existing mount is replaced if it shows an outdated file, as after a ConfigMap update. The script fails if a
+container replaces the subPath with a symlink while the script runs.
 """
 _READ_FILE_SCRIPT: Final = (
     f'{_RESOLVE_SUB_PATH_SCRIPT}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'

@@ -15,9 +15,7 @@ from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
 BUNDLE_LIFETIME: Final = 75.0
-"""The seconds for which a projected trust bundle counts as valid. Like a token, the bundle is refreshed after
-80% of this time.
-"""
+"""The assumed lifetime of a projected trust bundle, in seconds. The bundle is reread after 80% of this time."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 

@@ -76,7 +76,9 @@ class NftablesProxier:
             await self._delete_stale_udp_flows(served)
 
     async def check_kernel_support(self) -> None:
-        """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises ProxierError."""
+        """Checks that the kernel supports the nftables features that kube-proxy needs, by adding a
+        load-balancing DNAT rule to a temporary table. Raises ProxierError.
+        """
         await self._run_nft_script(_KERNEL_SUPPORT_TEST_SCRIPT)
 
     async def clean_up(self) -> None:
@@ -134,7 +136,7 @@ class NftablesProxier:
                 self._netlink = await self._network.open_socket(
                     socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER
                 )
-            # Use a thread, because busy nodes have many flows.
+            # Use a thread, because scanning a large conntrack table would block the event loop.
             await asyncio.to_thread(delete_stale_udp_flows, self._netlink, version, services)
         except (OSError, RuntimeServiceError) as error:
             _LOG.warning("failed to delete stale UDP conntrack entries", error=str(error))

@@ -44,9 +44,9 @@ class Ruleset:
         Service ports claim the same element, the one whose name sorts first wins.
         """
         self._stale: dict[str, float] = {}
-        """Maps each unused chain to the time it became unused. The chain is emptied at once but deleted
-        later, because kernels before 6.2 refuse to delete a chain right after its last reference is removed
-        from a map.
+        """Maps each unused chain to the time it became unused. Such a chain is emptied at once but deleted
+        only after a delay. Kernels before 6.2 refuse to delete a chain that an nftables map referenced just
+        before.
         """
 
     def update(self, changes: Changes, now: float) -> None:

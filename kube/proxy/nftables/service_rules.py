@@ -1,8 +1,10 @@
 """The nftables rules of one Service port.
 
-The chains are named ``KIND-NAMESPACE/SERVICE/PROTOCOL/PORT``. The ``service`` chain chooses among all
-endpoints, ``local`` among the node's endpoints, ``external`` applies the external traffic policy, and
-``firewall`` applies the source ranges. Elements in shared maps route the Service's addresses to these chains.
+Shared maps route the Service's addresses to chains named ``KIND-NAMESPACE/SERVICE/PROTOCOL/PORT``. KIND is:
+- ``service``: chooses among all endpoints
+- ``local``: chooses among this node's endpoints
+- ``external``: applies the external traffic policy
+- ``firewall``: applies loadBalancerSourceRanges
 """
 
 from collections.abc import Sequence
@@ -34,7 +36,7 @@ Element = tuple[str, str]
 class ServicePortNftablesRules(msgspec.Struct, frozen=True):
     chains: dict[str, Chain] = {}
     sets: dict[str, NftablesSet] = {}
-    """The sets that belong to this virtual server only."""
+    """The nftables sets that only this Service port uses."""
     elements: dict[Element, str] = {}
     """This Service port's elements in the shared nftables maps and sets. The value is the verdict for a map
     element, and an empty string for a set element.
@@ -42,7 +44,7 @@ class ServicePortNftablesRules(msgspec.Struct, frozen=True):
 
 
 class _ChainNames(NamedTuple):
-    """The chain names of a virtual server."""
+    """The names of a Service port's nftables chains."""
 
     service: str
     local: str
@@ -143,8 +145,10 @@ def _build_external_chain_rules(
 
 
 def _firewall_rule(server: VirtualServer, settings: ProxierSettings) -> str:
-    """Builds the rule for loadBalancerSourceRanges. A connection from the node itself can have a load
-    balancer IP as its source. So if the ranges allow the node's IP, they also allow the load balancer IPs.
+    """Builds the rule that enforces loadBalancerSourceRanges.
+
+    If the ranges allow the node's IP, the load balancer IPs are allowed as sources too. When the node
+    connects to a load balancer IP, the connection can have that same IP as its source.
     """
     ranges = server.port.source_ranges
     if any(ip_address(ip) in ip_network(each) for ip in settings.node_ips for each in ranges):

@@ -13,8 +13,8 @@ ListenAddress = tuple[str, str, int]
 """A protocol, an address and a port."""
 
 MAX_AFFINITY_CLIENTS: Final = 65_536
-"""The maximum number of clients with session affinity per virtual server, as in nftables. The least recently
-seen client is evicted.
+"""The maximum number of clients with session affinity per Service port, the same as in nftables mode. Beyond
+this, the least recently seen client is evicted.
 """
 _ADDRESS_BYTES: Final = 64
 
@@ -45,7 +45,7 @@ def build_frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict
 
 
 class EndpointBalancer:
-    """Chooses endpoints for the clients of one virtual server."""
+    """Chooses endpoints for the clients of one Service port."""
 
     def __init__(self, rng: random.Random, limit: int = MAX_AFFINITY_CLIENTS) -> None:
         self.affinity_seconds = 0

@@ -25,7 +25,7 @@ _LOG: Final = get_logger(__name__)
 
 
 class _VirtualServerState:
-    """A virtual server's listeners and load balancing state."""
+    """The listeners and load balancing state of one Service port."""
 
     def __init__(self, rng: random.Random) -> None:
         self.virtual: VirtualServer | None = None
@@ -79,8 +79,8 @@ class UserspaceProxier:
                 if isinstance(listener, UdpListener) and virtual is not None:
                     listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
-        # Open the new listeners last, because they may need an address that a listener closed above was
-        # using.
+        # Open new listeners only after all old ones are closed, because an address may have moved between
+        # Service ports.
         for server, listening in new:
             await self._listen(server, listening)
 

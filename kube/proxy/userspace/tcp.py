@@ -42,7 +42,7 @@ class TcpListener:
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if self._tasks.closed:
             writer.close()
-        else:  # a done callback closes the socket even if the task never starts
+        else:  # start a task, and close the socket when it ends or is cancelled
             task = self._tasks.start(self._handle_connection(reader, writer), name="connection")
             task.add_done_callback(lambda _: writer.close())
 

@@ -20,8 +20,8 @@ from kube.client.cache.lister import Lister
 _CACHE_SIZE: Final = 4096
 
 Key = tuple[str, bytes]
-"""Identifies a pod's affinity terms as (namespace, serialized terms). The namespace is empty if no term
-depends on the pod's own namespace.
+"""A cache key for all of a pod's affinity terms: (the pod's namespace, serialized terms). The namespace is
+left empty if the terms mean the same in every namespace.
 """
 
 
@@ -97,7 +97,7 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """The term's unique ID: (``Key`` of the pod's terms, index of this term among them)."""
+    """The term's unique ID: (cache key of the pod's list of terms, index in that list)."""
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -111,9 +111,7 @@ class AffinityTermIndex:
         """``watch_namespaces`` is called when the first term with a namespace selector is seen."""
         self._parsed: LruCache[Key, PodAffinityTerms] = LruCache(_CACHE_SIZE, 4 << 20)
         self._last: tuple[Affinity, str, PodAffinityTerms] | None = None
-        """Caches the last result, because pods from the same template share their affinity and often arrive
-        consecutively.
-        """
+        """Caches the last result of ``get_pod_terms``, because consecutive pods often come from the same template."""
         self._rows: dict[Key, dict[int, int]] = {}
         self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedPodAffinityTerm]] = {}
         """The affinity terms of assigned pods. Each term is indexed by one of the labels that it requires, or
@@ -223,7 +221,7 @@ class AffinityTermIndex:
         ]
 
     def count_pods_per_term_set_on_node(self, row: int) -> dict[Key, int]:
-        """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all terms."""
+        """Counts the pods on the node at index ``row``, grouped by their affinity terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 

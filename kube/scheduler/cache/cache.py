@@ -23,8 +23,8 @@ from kube.scheduler.cache.pod_facts import (
 )
 
 _MAX_CHANGE_LOG_POD_BYTES: Final = 64 << 10
-"""The pod size in bytes above which removing a pod also clears the cache's change log. The log refers to
-removed pods, and would keep a large pod in memory.
+"""Removing a pod that is larger than this many bytes clears the cache's change log. Otherwise, the log entry
+would keep the large pod in memory.
 """
 
 

@@ -1,9 +1,10 @@
 """The state of the nodes as NumPy arrays (columns), one for each resource, label key and port. Each node has
-the same index in all columns, which the code calls its ``row``.
+the same index in all columns, which the code calls its ``row``. The indexes of deleted nodes are reused.
 
-An event updates only one node's entries, so its cost is independent of the cluster size. The indexes of
-deleted nodes are reused. Code that caches results uses ``changes_since_log_position`` and ``structure`` to
-find out what changed.
+An event updates only one node's entries, so its cost is independent of the cluster size.
+
+Code that caches results can read recent changes with ``changes_since_log_position``. It must recompute
+everything when the ``structure`` counter changes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -49,7 +50,7 @@ arithmetic exactly.
 
 
 def array_min(numbers: Ints) -> int:
-    """Returns the minimum of a short, non-empty array, five times as fast as ``min()``."""
+    """Returns the minimum of a non-empty array. For short arrays, this is five times as fast as ``min()``."""
     return numbers.item(numbers.argmin())
 
 
@@ -266,8 +267,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns the per-node arrays of allocatable and used amounts, including those of the ``requested``
-        resources. The arrays are valid until the ``structure`` counter changes.
+        """Returns the per-node allocatable and used amounts of all common resources and of those named in
+        ``requested``. The result is valid until ``self.structure`` changes.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:

@@ -9,8 +9,10 @@ Codes = npt.NDArray[np.int64]
 
 
 class LabelColumn:
-    """The values of one label key on all nodes. ``codes[node]`` is an index into ``values``, or 0 if the node
-    lacks the label. ``sizes[code]`` is the number of nodes with that value; ``sizes[0]`` is not meaningful.
+    """The values of one label key on all nodes, stored as integer codes.
+    - ``values[code]`` is a label value. Code 0 means that the label is missing.
+    - ``codes[node]`` is the node's code.
+    - ``sizes[code]`` is the number of nodes with that code (not valid for code 0).
     """
 
     def __init__(self, capacity: int) -> None:

@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL_IPS_KEY: Final = "*"
-"""A pseudo IP address under which a port's uses on all IP addresses are counted."""
+"""Used in place of an IP address in the key of a port's total count across all IP addresses."""
 
 
 class PortColumns:

@@ -150,7 +150,9 @@ def _unknown_plugin_warnings(
 
 
 def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
-    """Returns a factory for the plugin. A class without its own constructor is called without arguments or a handle."""
+    """Returns a factory that takes (args, handle). If ``plugin`` is a class without an ``__init__``, the
+    factory ignores both.
+    """
     require_non_async_function("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin

@@ -66,7 +66,9 @@ class LeaderElectionConfig(Struct, frozen=True, rename="camel"):
 
 
 class ClientConnection(Struct, frozen=True, rename="camel"):
-    """Only ``kubeconfig`` has an effect: requests have no rate limit, and the client chooses their format."""
+    """The scheduler's API client settings. Only ``kubeconfig`` is used. The rate limits and content types are
+    ignored.
+    """
 
     kubeconfig: str = ""
     accept_content_types: str = ""

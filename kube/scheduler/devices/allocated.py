@@ -13,7 +13,7 @@ from kube.scheduler.devices.inventory import DeviceId
 class _InFlightAllocation(Struct, eq=False):
     allocation: AllocationResult
     group: str
-    """The PodGroup (``namespace/name``) whose pods can share this allocation before it is written."""
+    """The PodGroup (``namespace/name``) whose pods may use this allocation before it is saved to the ResourceClaim."""
     holders: int = 1
 
 

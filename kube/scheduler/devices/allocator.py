@@ -173,7 +173,7 @@ class _AllocationSearch:
     def _iter_candidate_device_indexes(
         self, known: CandidateDevices, constraints: Sequence[DeviceClaimConstraint], start: int
     ) -> Iterator[int]:
-        """Yields the positions, from ``start`` on, of devices that have not been ruled out for the request."""
+        """Yields the indexes of the devices that may still satisfy the request, beginning at index ``start``."""
         for constraint in constraints:
             same = constraint.find_matching_device_indexes(self._inventory)
             if same is not None:

@@ -30,13 +30,11 @@ lacks them and has an invalid device pool.
 """
 
 MAX_ALTERNATIVES: Final = 8
-"""The maximum length of a ``firstAvailable`` list. A node that satisfies the list's first entry gets this
-score.
-"""
+"""The maximum length of a ``firstAvailable`` list. It is also the score of a node that satisfies the first entry."""
 
 _CACHE_SIZE: Final = 256
-"""The maximum number of cached ``NodeAllocationResults``. Each takes one byte per node, and about 1 KB if the
-claims have ``firstAvailable`` requests.
+"""The maximum number of cached ``NodeAllocationResults``. Each takes one byte per node, or about 1 KB per
+node if the claims have ``firstAvailable`` requests.
 """
 
 
@@ -72,7 +70,7 @@ class NodeAllocationResults(Struct, eq=False):
     common: dict[int, SharedDeviceAllocationResult] = field(default_factory=dict)
     """The results shared by nodes that can access the same devices, keyed by ``NodeDeviceInventory.number``."""
     positions: tuple[int, int] = (0, 0)
-    """The positions in the node change log and the device change log when these results were last updated."""
+    """How far these results have processed the two change logs: (node log position, device log position)."""
 
     @property
     def has_first_available_requests(self) -> bool:

@@ -103,8 +103,8 @@ class PartialAllocation:
         return share if has_free_capacity(pooled.device, share, taken) else None
 
     def has_free_counters(self, pooled: PooledDevice) -> bool:
-        """Returns whether the pool's shared counters have enough left for the device, after subtracting what
-        other claims consume.
+        """Returns whether the device's pool has enough of its shared counters left to allocate the device.
+        Only existing allocations are subtracted, not the devices chosen in this search.
         """
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True

@@ -56,8 +56,8 @@ class Pool(Struct, eq=False):
 
 
 class NodeDeviceInventory:
-    """The device pools that a node can access. Nodes that access the same pools can share an inventory.
-    ``number`` is a positive ID for a shareable inventory, and 0 otherwise.
+    """The device pools that a node can access. Nodes with access to the same pools can share one instance,
+    which then has a positive ID in ``number``. Otherwise, ``number`` is 0.
     """
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:

@@ -1,5 +1,5 @@
-"""Determines which of a pod's claims need allocation. This depends on the node, because some nodes provide an
-extended resource as DRA devices.
+"""Determines which of a pod's ResourceClaims need allocation on each node. An extended resource needs a claim
+only on nodes that provide it through DRA instead of a device plugin.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,9 @@ from kube.scheduler.framework.handle import FrameworkHandle
 
 
 class AllocationPlan(Struct, eq=False):
-    """The allocation plan for all nodes that provide a pod's extended resources in the same way."""
+    """The claims to allocate for a pod. Nodes share a plan if they provide the same subset of the pod's
+    extended resources through DRA.
+    """
 
     waiting: list[ResourceClaim]
     """The claims to allocate. The extended resource claim, if any, comes last."""

@@ -60,11 +60,13 @@ class DevicePools:
         those nodes can access.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """Caches the Pool objects of each pool. Nodes may see different ResourceSlices of a pool, so the
-        inner key holds the ``id()`` of each visible slice.
+        """Caches the ``Pool`` objects, by pool ID and then by the ``id()`` of the ResourceSlices that they
+        were built from. A pool can have several, because nodes may see different slices of it.
         """
         self._faulty: dict[PoolId, Pool] = {}
-        """The incomplete or invalid pools that have shared counters. Every node's inventory includes them."""
+        """The pools whose shared-counter ResourceSlices are incomplete or invalid. These pools count as
+        accessible from every node.
+        """
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()

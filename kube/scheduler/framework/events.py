@@ -42,8 +42,8 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Adding one runs the queueing hints for all queued pods. Updating one runs them
-    only for the updated pod.
+    """A pod without a node. When such a pod is added, all queued pods are checked for requeueing. When it is
+    updated, only that pod is checked.
     """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"

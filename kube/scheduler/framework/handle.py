@@ -65,7 +65,7 @@ class LazyPluginFactory(Struct, frozen=True):
     home: str
     needed: Callable[[Pod], bool]
     idle: str = ""
-    """The PostFilter message to report for the plugin while it is not loaded."""
+    """The PostFilter message to use as long as the plugin has not been loaded."""
 
     def __call__(self, args: Any, handle: FrameworkHandle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
         module, _, name = self.home.partition(":")

@@ -97,16 +97,14 @@ class Plugin(Protocol):
         """
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:
-        """Updates the cycle state for an added pod. Needed by plugins whose PreFilter counts pods on other
-        nodes.
+        """Updates the cycle state after ``added`` was placed on the node at index ``row``. Implement this and
+        ``remove_pod`` if PreFilter counts pods on other nodes.
 
-        ``row`` is the index of the added pod's node. After PreFilter has run, ``add_pod`` is called for each
-        added pod and ``remove_pod`` for each removed pod. Return True if the change may affect other nodes;
-        Filter then runs again on all nodes. Score always runs again on all feasible nodes.
+        Return True if the change may affect other nodes; Filter then runs again on all nodes. Score always
+        runs again on all feasible nodes.
 
-        If PreFilter returned Skip, ``add_pod`` and ``remove_pod`` are not called, and the plugin must not
-        score. The Skip is reused for all pods with the same signature. To make PreFilter run again,
-        ``sign_pod`` must return a different signature.
+        If PreFilter returned Skip, neither method is called, and the plugin must not score. PreFilter then
+        does not run again for pods with the same ``sign_pod`` result.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...

@@ -47,6 +47,8 @@ class Profile(Struct, frozen=True):
     args: Mapping[str, Any] = field(default_factory=dict)
     points: Mapping[str, ExtensionPointConfig] = field(default_factory=dict)
     percentage_of_nodes_to_score: int = 0
-    """Limits only the number of nodes that are sent to extenders. 0 selects a default based on the cluster size."""
+    """The percentage of nodes to send to extenders; plugins always score all nodes. 0 selects a default based
+    on the cluster size.
+    """
     timeouts: Mapping[str, float] = field(default_factory=dict)
     """Maps plugin names to their PreBind wait timeout in seconds. The default is 600."""

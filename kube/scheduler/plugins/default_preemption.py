@@ -48,8 +48,8 @@ PREEMPTION_NOT_HELPFUL_STATUS: Final = unresolvable("Preemption is not helpful f
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
-    """Returns whether the pod being scheduled should wait for a preempted lower-priority pod that is still
-    terminating on the node. Always False if preemption can't help on that node.
+    """Returns whether a preempted lower-priority pod is still terminating on the node, so that the pod being
+    scheduled should wait. Returns False if removing pods can't make the pod fit on that node.
     """
     trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
@@ -69,8 +69,8 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _PreemptionCandidateCache(Struct):
-    """Caches the preemption result of each node: a candidate or a rejection. Each result is stored with the
-    node's version at the time. The search for candidates starts at node index ``first``.
+    """Caches each node's preemption result (a candidate or a rejection), with the node's change counter to
+    detect stale results. ``first`` is the node index at which the search for candidates starts.
     """
 
     state: Any
@@ -103,8 +103,8 @@ class DefaultPreemption:
         return _PREEMPTION_IN_PROGRESS if pod.spec.scheduling_group is None else _GROUP_PREEMPTION_IN_PROGRESS
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """Returns no events. The scheduler itself requeues a preempting pod once its victims are being
-        deleted.
+        """Returns no events, because the scheduler requeues a preempting pod directly after it has requested
+        the deletion of the victims.
         """
         return ()
 
@@ -198,8 +198,8 @@ class DefaultPreemption:
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # If PodGroups exist, don't reuse cached candidates. The victims on one node then also depend on the
-        # pods of their group on other nodes.
+        # Don't reuse the cache if PodGroups exist. A group may be preempted as a whole, so a node's result
+        # can then depend on pods on other nodes.
         if known is None or known.state != state or self._handle.gangs:
             known = _PreemptionCandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:

@@ -67,8 +67,8 @@ class _ClaimsState(Struct, eq=False):
     shared: list[str] = field(default_factory=list)
     """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The UIDs of the claims whose in-flight allocation this pod holds. It is released after the claim is
-    written, or by Unreserve.
+    """The UIDs of the claims whose allocation was chosen but not yet written, and is kept for this pod. Each
+    is released after the claim is written, or by Unreserve.
     """
     written: dict[str, ResourceClaim] = field(default_factory=dict)
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""
@@ -115,7 +115,7 @@ class DynamicResources(VectorPlugin):
             self._answers.clear()
 
     def _all_claims_exist(self, pod: Pod, _: Any, __: Any) -> bool:
-        """Returns whether all of the pod's claims exist. No other event can help the pod until they do."""
+        """A queueing hint that requeues the pod only once all of its ResourceClaims exist."""
         return self.pre_enqueue(pod).is_success
 
     def pre_enqueue(self, pod: Pod) -> Status:
@@ -258,7 +258,7 @@ class DynamicResources(VectorPlugin):
         plan = claims.plans.plan_for_node(row)
         if not plan.waiting:
             return SUCCESS
-        # Devices may have changed while extenders were being called.
+        # Drop stale results: if the scheduler waited for extenders after Filter, devices may have changed.
         self._answers.invalidate_changed_nodes(plan.answers)
         found = self._answers.allocate_on_node(row, plan.waiting, plan.answers)
         if found is None:

@@ -126,7 +126,7 @@ class InterPodAffinity(VectorPlugin):
             codes[lacks[domains.of_row[view.rows]]] = _AFFINITY_MISMATCH
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
+    codes_of = filter_all  # type: ignore[assignment]  # never returns None here, as it is called only for rejected nodes
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         found: AffinityCounts = state.read(self.name)
@@ -177,10 +177,11 @@ class InterPodAffinity(VectorPlugin):
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
         """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. That is the
         case if the assigned pod:
-        - starts to match the affinity of ``pod``
-        - stops violating an anti-affinity
-        - stops matching an affinity that ``pod`` itself matches, because ``pod`` can go to any topology
-          domain once no other pod matches
+        - now satisfies the pending pod's affinity
+        - no longer has an anti-affinity conflict with the pending pod
+        - no longer satisfies the affinity of a pending pod that matches its own affinity terms; such a pod
+          may
+          be placed anywhere once no other pod matches
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (

@@ -18,7 +18,8 @@ class TopologyDomainCounts:
     """A count for each domain of a topology key, such as each zone. Nodes without the key are in domain 0,
     whose count stays 0.
 
-    When a count changes to or from 0, ``add`` returns True if the domain has at least ``reach`` nodes.
+    ``add`` reports that other nodes are affected when a count changes to or from 0. It does so only for
+    domains with at least ``reach`` nodes.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -49,11 +50,13 @@ class TopologyDomainCounts:
 
 
 Contribution = tuple[TopologyDomainCounts, int]
-"""Says how to count an existing pod: the per-domain counts to update, and the amount to add for the pod."""
+"""The effect of one matching pod: (the per-domain counts to update, the amount to add)."""
 
 
 class AffinityCounts:
-    """The affinity counts for one kind of pod. They are built once and then updated as pods are added or removed."""
+    """The per-domain counts of existing pods that matter for a pending pod's affinity and anti-affinity. They
+    are computed once and then updated as pods are added or removed.
+    """
 
     def __init__(
         self, columns: NodeColumns, pod: Pod, *, hard_weight: int, ignores_preferences_of_others: bool
@@ -69,12 +72,12 @@ class AffinityCounts:
         self.liked: dict[str, TopologyDomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """Pairs affinity terms of the pod being scheduled with the counts to update for each existing pod
-        that matches all of those terms.
+        """Pairs of (the pending pod's terms, counts to update). The counts change when an existing pod that
+        matches all of the terms is added or removed.
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """Maps the affinity terms of existing pods to the counts to update for each pod with those terms.
-        Only terms that match the pod being scheduled are included.
+        """The counts to update when an existing pod is added or removed, keyed by that pod's own affinity
+        terms. Only terms that select the pending pod have counts.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_terms_match_pod(terms.affinity, pod)
@@ -102,8 +105,9 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # Use a minimum domain size of 1 for required affinity. The first or last matching pod in any
-            # domain affects all nodes (see ``only_pod_matching_own_affinity``).
+            # ``reach`` is the smallest domain size at which a change affects other nodes. It is 1 for
+            # required affinity, where the first or last matching pod affects all nodes (see
+            # ``only_pod_matching_own_affinity``).
             reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight

@@ -56,7 +56,7 @@ class NodeAffinity(VectorPlugin):
         enforced = match_nodes_to_selector(self._required, view.columns)[view.rows]
         return np.where(enforced, 0 if rejected is None else rejected, _ADDED_AFFINITY_MISMATCH_CODE)
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
+    codes_of = filter_all  # type: ignore[assignment]  # never returns None here, as it is called only for rejected nodes
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _ADDED_AFFINITY_MISMATCH_STATUS if code == _ADDED_AFFINITY_MISMATCH_CODE else self.rejection

@@ -1,6 +1,6 @@
 """NodeDeclaredFeatures: a node must declare the kubelet features that the pod needs (KEP-5328).
 
-Only one of the features that nodes declare affects scheduling. Semantics:
+Only RestartAllContainersOnContainerExits is checked. Semantics:
 pkg/scheduler/framework/plugins/nodedeclaredfeatures.
 """
 

@@ -68,8 +68,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _precompute_node_balance_scores(self, rows: list[int] | None) -> None:
-        """Precomputes the part of each node's score that is the same for all pods: 50 minus the node's
-        current balance score.
+        """Precomputes ``50 - current balance`` for the nodes in ``rows``, or for all nodes if it is None.
+        This term of the score formula does not depend on the pod.
         """
         usage = self._usage
         if rows is None:

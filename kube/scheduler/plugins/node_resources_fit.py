@@ -37,8 +37,8 @@ _TOO_MANY_PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _MAX_RESOURCES_IN_INT64_MASK: Final = 61
-"""The maximum number of resources that an int64 rejection bitmask can hold. For a pod that requests more, the
-bitmasks are Python integers.
+"""Rejection reasons are bitmasks with one bit per requested resource. If a pod requests more resources than
+this, the masks don't fit in an int64, and Python integers are used instead.
 """
 _STANDARD_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)

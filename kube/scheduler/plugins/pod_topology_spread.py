@@ -77,8 +77,8 @@ class SpreadCounts:
         eligible node are included.
         """
         self._least: int | None = None
-        """The lowest pod count of any domain. None if there are fewer domains than minDomains; the skew is
-        then measured from 0.
+        """The lowest pod count of any domain, from which the skew is measured. If there are fewer domains
+        than minDomains, this is None and counts as 0.
         """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
@@ -131,8 +131,9 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # The limit on pods per domain has moved by at most one. So the result for another domain changes only
-        # if its pod count equals the higher of the old and new limits.
+        # Recompute all domains only if another domain's result can have changed. The per-domain pod limit
+        # moves by at most one, so this affects only domains whose pod count equals the higher of the old and
+        # new limits.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_result_per_domain()
             changed = np.flatnonzero(old != self.verdicts).tolist()
@@ -206,7 +207,7 @@ class PodTopologySpread(VectorPlugin):
             codes = found if codes is None else np.where(codes, codes, found)
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
+    codes_of = filter_all  # type: ignore[assignment]  # never returns None here, as it is called only for rejected nodes
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         for spread in state.read(self.name)[0]:

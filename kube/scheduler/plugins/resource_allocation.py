@@ -70,8 +70,8 @@ def scored_resource_memoryviews(
 def floor_percentage(part: Ints, whole: Ints, *, exact: bool) -> Ints:
     """Returns ``part`` as a percentage of ``whole``, rounded down.
 
-    Pass ``exact`` only if all amounts are below FLOAT_EXACT_AMOUNT_LIMIT. It selects float division, which is four times
-    as fast as integer division and gives the same result in that range.
+    Set ``exact`` only if all amounts are below FLOAT_EXACT_AMOUNT_LIMIT. The function then uses float
+    division, which gives the same result for such amounts and is four times as fast.
     """
     if exact:
         return (part * 100 / whole).astype(np.int64)

@@ -75,7 +75,9 @@ class PodSpreadConstraints(Struct, frozen=True, cache_hash=True):
 
 
 class SpreadConstraintResolver:
-    """Finds the constraints of pods. Default constraints need the selectors of Services and workloads."""
+    """Finds a pod's topology spread constraints. A pod without any gets the default constraints, which use
+    the label selectors of its Services and its controller.
+    """
 
     def __init__(self, args: PodTopologySpreadArgs, handle: FrameworkHandle) -> None:
         self._is_system = args.defaulting_type == "System"

@@ -85,7 +85,9 @@ class GangPreemption:
         return self._select_victims(lower)
 
     def _is_terminating_victim(self, unit: PreemptionVictimGroup) -> bool:
-        """Returns whether the unit is still terminating after an earlier preemption for this group."""
+        """Returns whether any pod in ``unit`` was preempted and is still terminating on a node nominated for
+        this group.
+        """
         nominated = self._gang.nominated
         return bool(nominated) and any(
             is_preempted(pod)

@@ -31,8 +31,8 @@ class PreemptionVictimGroup(Struct, frozen=True, eq=False):
 
     @property
     def importance_sort_key(self) -> tuple[int, bool, int, str]:
-        """A sort key that puts more important units first: higher priority first, then PodGroup members
-        before other pods, then larger units, then older units.
+        """A sort key that puts the most important victims first. It prefers, in this order: higher priority,
+        membership in a PodGroup, more pods, and an earlier start time.
         """
         return -self.priority, not self.is_grouped, -len(self.pods), min(map(start_time_sort_key, self.pods))
 

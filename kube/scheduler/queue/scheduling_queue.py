@@ -33,16 +33,18 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_UNSCHEDULABLE_SECONDS: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""An idle scheduler retries pods before their back-off expires, but stops after this many rejections until
-the next cluster event. Otherwise each event would retry all waiting pods, which takes quadratic time.
+"""An idle scheduler retries pods before their back-off expires. It stops doing so once this many pods have
+been rejected since the last cluster event. Without the limit, each event would retry all waiting pods, which
+takes quadratic time.
 """
 _MAX_EVENTS: Final = 256
 """The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
 skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""To save memory, an event is not kept if the old version of its object exceeds this many bytes. If a pod's
-attempt fails meanwhile, the event is assumed to help and the pod is retried after its back-off.
+"""The size limit for remembering a cluster event, which saves memory. It applies to the old version of the
+event's object. If a larger event arrives during a failed scheduling attempt, the pod is always retried after
+its back-off.
 """
 
 _SUBQUEUES_WAITING_FOR_EVENTS: Final = (UNSCHEDULABLE, GATED)
@@ -71,8 +73,8 @@ class SchedulingQueue:
         self._pods: dict[str, QueuedPod] = {}
         self._active = PodHeap(self._pods)
         self._failed = PodHeap(self._pods)
-        """Active pods for which a plugin raised an error. They have their own heap, because they may have no
-        sort key.
+        """Pods that are ready to be popped, but for which a plugin raised an error. They are kept out of
+        ``_active``, because they may have no sort key.
         """
         self._backoff = BackoffQueue(self._pods, initial_backoff, max_backoff)
         self._unschedulable = UnschedulablePods(self.hints)

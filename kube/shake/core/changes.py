@@ -35,8 +35,8 @@ class SampleCustomResource(Struct, frozen=True):
 
 
 class SampleFieldChange(Struct, frozen=True, kw_only=True):
-    """A single-field change to a sample. ``patch`` is a merge patch. Changes with a lower ``rank`` are more
-    likely to find bugs.
+    """A change to one field of a sample custom resource. ``patch`` is a merge patch. Changes with a lower
+    ``rank`` are more likely to find bugs.
     """
 
     sample: SampleCustomResource

@@ -100,8 +100,8 @@ def prepare_operator_deployment(
     # fault has killed.
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         container.pop(probe, None)
-    # Declare the ports that appear in the container's arguments, because only declared ports are remapped to
-    # free host ports. Generated manifests often omit the metrics port.
+    # Add any port in the container's arguments to its ``ports`` list, because only listed ports are remapped
+    # to free host ports. Generated manifests often don't list the metrics port.
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())

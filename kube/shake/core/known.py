@@ -5,8 +5,8 @@ import msgspec
 from kube.shake.core.report import ShakeResult
 
 KnownFindings = dict[str, list[str]]
-"""Maps each trial name to the differences from the fault-free runs that the user has accepted. They are
-listed per trial because unrelated bugs often look the same, such as ``the test fails``.
+"""Maps each trial name to the findings that the user has accepted. The findings are listed per trial, because
+unrelated bugs often have the same message, such as ``the test fails``.
 """
 
 

@@ -1,12 +1,13 @@
-"""The state machine of one run. It takes observations and ticks, and returns commands.
+"""The state machine that drives one run of the operator's test. It takes status updates and clock ticks, and
+returns commands.
 
     CONNECTING -> WARMING_UP -> TESTING -> SETTLING -> (DOUBTING ->) SETTLED
 
-A write moves DOUBTING back to SETTLING. At a checkpoint, SETTLED moves back to TESTING.
+Once writes have stopped briefly, the cluster state is compared with that of the fault-free runs. If it
+differs, the run waits longer in DOUBTING, and a write moves it back to SETTLING. If the test is only paused
+at a checkpoint, SETTLED moves back to TESTING.
 
-A slow host must not fail a trial. The state machine therefore measures time in ticks, and its clock nearly
-stops while the server or a process is busy. If the cluster state matches the baseline, a trial ends after a
-short period without writes. Otherwise it waits longer.
+The clock nearly stops while the server or a process is busy, so that a slow host can't fail a trial.
 """
 
 from enum import Enum, auto
@@ -34,16 +35,16 @@ _MAX_TOTAL_LAG_SECONDS: Final = 10.0
 test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""The ``hide`` fault keeps the operator from seeing a short-lived object state. The fault may last this many
-times as long as that state normally does. A longer fault could make the test time out.
+"""Limits how long the ``hide`` fault keeps a short-lived object state from the operator, as a multiple of
+that state's usual lifetime. A longer fault could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
 """The most seconds that a fault-free run is extended to confirm the operator's polling period."""
 _TEST_TIMEOUT_MULTIPLIER: Final = 10
-"""The test may run for this many times the configured timeout. It is stopped earlier if no object changes for
-one timeout.
+"""The test's total time limit, as a multiple of the ``timeout`` setting. The test is also stopped if no
+object changes for ``timeout`` seconds.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
@@ -52,8 +53,8 @@ _TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
 NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
-"""The failure message for a test that may have timed out only because watch events were hidden from the
-operator for too long. This is not reported as a bug; the trial is repeated with a shorter fault.
+"""The message for a test that fails after watch events were hidden from the operator for a long time. The
+test may simply have timed out, so no bug is reported, and the trial is repeated with a shorter fault.
 """
 
 
@@ -86,8 +87,8 @@ class TrialCommand(Enum):
     COMPARE = auto()
     """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
     CHECKPOINT = auto()
-    """Record the cluster state while the test's delete request is held back. Then let that request through,
-    unless the trial has failed.
+    """Record the cluster state before the test deletes an object. The delete request is blocked meanwhile,
+    and proceeds afterwards unless the trial has failed.
     """
     FINISH = auto()
 
@@ -149,8 +150,8 @@ class TrialStateMachine:
         """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUT_MULTIPLIER * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """The time by which the operator should have started up. The wait for a period without writes begins
-        only then.
+        """The time by which the operator should have started up. Inactivity before this time does not count
+        as the cluster having settled.
         """
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
@@ -181,8 +182,8 @@ class TrialStateMachine:
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # Wait longer to confirm a newly measured polling period. It may be too short if the measurement began
-        # between two polls.
+        # If the operator's polling period is much longer than previously seen, wait for more polls to confirm
+        # it. A measurement that began between two polls underestimates the period.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4
@@ -301,9 +302,7 @@ class TrialStateMachine:
         return self._restart_operator()
 
     def _end_fault_if_due(self, seen: OperatorAndTestStatus) -> TrialCommand | None:
-        """Ends the fault once the test, the cluster and the operator can make no more progress, or once its
-        time limit has passed.
-        """
+        """Ends the injected fault once writes have stopped or the fault's time limit has passed."""
         injection = self._injection
         if injection.stage is FaultStage.NOTHING or (
             injection.old_revision and not self._is_operator_ready(seen)

@@ -32,7 +32,8 @@ _ALWAYS_IGNORED: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    "ControllerRevision:metadata.annotations",  # copied from the owner, so timing affects them
+    # copied from the owner, whose annotations at that moment depend on timing
+    "ControllerRevision:metadata.annotations",
     "apiVersion",
     "metadata.managedFields",
     "metadata.generation",

@@ -1,5 +1,5 @@
-"""Two checks from the Acto operator testing tool, which inject no fault. They verify that the cluster state
-depends only on a custom resource's current spec, not on earlier specs.
+"""Checks that the cluster state depends only on a custom resource's current spec, not on earlier specs. The
+two checks come from the operator testing tool Acto, and inject no fault.
 """
 
 import re
@@ -66,7 +66,8 @@ class UpdateVersusCreateComparer:
         self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
     ) -> list[Difference]:
         """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
-        change. The runs in ``beside`` only provide more expected states to compare with.
+        change. The runs in ``beside`` are not checked themselves, and serve only as additional reference
+        states.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -78,16 +79,20 @@ class UpdateVersusCreateComparer:
     def find_causal_connection_error(
         self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
     ) -> str:
-        """Returns the log line of a failed connection to a simulated pod that may explain ``found``, or "".
+        """Returns the log line of a failed connection to a simulated pod that may explain the differences in
+        ``found``, or "".
 
-        Many operators log such an error all the time, and still apply most changes. So an error counts only
-        if it is new, or if it keeps the operator from a rollout: a workload differs, and the operator has not
-        tried to write one. An error never explains a crash or an RBAC denial.
+        Many operators log such errors all the time and still work, so an error counts in only two cases:
+        - The error is new.
+        - A workload differs, and the operator has not tried to write any workload of that kind.
+
+        A connection error never explains a crash or an RBAC denial.
         """
         changed, fresh = experiment.changed, experiment.fresh
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
-        # Look at the first step with a difference, which an error in a later step can't explain.
+        # The test applies the change (step 0) and then reverts it (step 1). Use the first step that shows a
+        # difference, because a later error can't have caused that difference.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         errors = find_failed_connections(after, self._masks)
@@ -126,8 +131,9 @@ class UpdateVersusCreateComparer:
     def _compare_states(
         self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
     ) -> Iterator[Difference]:
-        """Yields the differences in the objects that the operator or the test wrote. Other objects are
-        skipped, because built-in controllers deliberately keep leftovers such as old ReplicaSets and PVCs.
+        """Yields the differences between the ``expected`` and ``reached`` cluster states. Only objects that
+        the operator or the test wrote are compared, because built-in controllers deliberately keep leftovers
+        such as old ReplicaSets and PVCs.
         """
         name = self._names.normalize
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
@@ -136,7 +142,8 @@ class UpdateVersusCreateComparer:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # Don't blame the operator for a stalled rollout if pods are unready in the expected state too.
+        # If the expected state has unready pods, a rollout can stall through no fault of the operator.
+        # Differences in status are then ignored.
         is_stalled = any(map(_count_unready_pods, expected))
         for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
@@ -152,8 +159,9 @@ class UpdateVersusCreateComparer:
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
-    """Drops the differences in the sample's annotations, and in their copies on other objects. Operators use
-    them to remember the last applied object, or an earlier spec such as the replicas before scaling to zero.
+    """Drops differences in the custom resource's annotations, including copies of them on other objects.
+    Operators keep history in annotations, such as the last applied object or the replica count before scaling
+    to zero.
     """
     prefix = f"{sample} differs in metadata.annotations."
     suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))

@@ -39,7 +39,7 @@ def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -
     The run with the slowest operator timing is always kept, so that later runs wait long enough.
     """
     pace = slowest_operator_timing(runs)
-    if pace.start > margin:  # the other runs began the test before the slow operator was ready
+    if pace.start > margin:  # the operator starts slowly, so the other runs began the test too early
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not has_longer_polling_period(pace, run.pace, margin)]
 
@@ -48,9 +48,12 @@ class OperatorTimingMeter:
     """Measures an operator's startup delay and polling period from the pauses between its requests. ``known``
     is the timing from earlier runs, or None in the first run.
 
-    A pause counts as the polling period if the operator changes an object after it, or if a pause of the same
-    length recurs. The growing pauses of an exponential back-off don't recur. A pause that begins with another
-    client's write is only part of a period, so its length is not compared.
+    A pause is taken to be the polling period in two cases:
+    - The operator changes an object right after the pause.
+    - Two pauses have about the same length, which rules out an exponential back-off.
+
+    A pause that starts at another client's write covers only part of a period, so it is left out of the
+    second check.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
@@ -61,8 +64,8 @@ class OperatorTimingMeter:
         self._whole_pauses: list[float] = []
         self._is_whole = True
         self._last_pause = 0.0
-        """The length of the pause before the operator's current activity. It is 0 if the operator may be
-        reacting to another client's write.
+        """How long the operator was idle before its latest requests. Any write resets it to 0, so that a
+        reaction to that write is not mistaken for polling.
         """
         self._quiet = quiet
         self._known = known
@@ -91,8 +94,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # A pause can be part of the operator's startup only if it ends within the startup delay that
-            # earlier runs measured, if any.
+            # If earlier runs measured the operator's startup delay, a pause that ends clearly later is not
+            # part of startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -106,8 +109,8 @@ class OperatorTimingMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _detect_operator_polling_period(self, pause: float) -> None:
-        # Compare with the last two pauses, because the operator may pause twice per polling cycle, for
-        # example once more for a connection timeout.
+        # Compare with the last two pauses, because one polling cycle may contain two: for example, the
+        # polling interval and a connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
                 self._update_longest_polling_period(max(pause, earlier))

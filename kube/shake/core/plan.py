@@ -57,8 +57,8 @@ class PlannedFault(Struct, frozen=True):
     action: Action
     target: str
     is_brief: bool = False
-    """Whether a ``hide`` fault withholds the object's state from the operator only briefly. Some tests can't
-    pass unless the operator sees that state.
+    """Whether to shorten a ``hide`` fault, which withholds watch events from the operator. Some tests time
+    out if the events are withheld for long.
     """
 
     def __str__(self) -> str:
@@ -186,9 +186,9 @@ def _iter_read_failure_faults(
     """Yields (fault, rank) for the faults that make one of the operator's reads fail. Lower ranks are tried
     first.
 
-    Reads of existing objects come first, because only there is it harmful to mistake the error for "not
-    found". Such a read is failed again after each change that the test makes, because different operator code
-    may run then.
+    Reads of existing objects come first, because an operator may mistake the error for "not found". These
+    reads get another fault after each change that the test makes, because different operator code may run
+    then.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -217,7 +217,8 @@ def _iter_faults_for_operator_write(
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
-        "kill": 0 if following == "operator" else 1,  # likeliest to find a bug between two operator writes
+        # a kill between two operator writes is the likeliest to find a bug
+        "kill": 0 if following == "operator" else 1,
         "lose-answer": 0 if write.ref.has_generated_name else 2 if write.created or write.is_deletion else 3,
     }
     for action in _applicable_fault_actions(write):
@@ -231,7 +232,7 @@ def _iter_faults_for_operator_write(
 
 def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
     """Returns the rank of a fault that hides this write from the operator, or the reason to skip that fault.
-    Unless the write is a deletion, a client other than the operator must overwrite the object later.
+    Only deletions and writes that the test or the cluster later overwrites are worth hiding.
     """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:

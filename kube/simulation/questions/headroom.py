@@ -22,8 +22,8 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try."""
 _DURATION_SECONDS: Final = 900
 _LIMIT_REASONS: Final = ("Unschedulable", "FailedCreate")
-"""If a replica is missing for one of these reasons, the cluster has reached a real limit. Other reasons may
-be artifacts of the simulation.
+"""The reasons for a missing replica that mean the cluster has no room for it. Other reasons may be artifacts
+of the simulation.
 """
 
 

@@ -98,8 +98,8 @@ class ScenarioExecutor:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
                 with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
-        # Dry-run only the first step that applies each object. Later steps change an object that does not
-        # exist yet, so they can't be validated now.
+        # Validate only the first step that applies each object. A later step updates the object, and a dry
+        # run can't check that update before the object exists.
         known = {object_reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at

@@ -320,8 +320,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     pods: Mapping[str, tuple[float, ...]]
     """The number of pods in each lifecycle stage over time."""
     wait: Mapping[str, tuple[float, ...]]
-    """The 95th percentile of the time that each workload's pods waited for a node, as a time series. It is
-    computed over a sliding window of about 5% of the run, by pod creation time.
+    """For each workload, a time series of the 95th percentile of its pods' scheduling wait. Each value covers
+    the pods created in a sliding window of about 5% of the run.
     """
     decisions: tuple[float, ...]
     """Pods scheduled per second."""

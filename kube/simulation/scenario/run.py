@@ -108,10 +108,12 @@ class ScenarioRun:
         log: PodTimeline | None = None,
         ends_with_steps: bool = False,
     ) -> None:
-        """With ``interruptible``, cancelling the task ends the scenario early but still returns a result.
-        ``connect`` selects an external scheduler: it is called with the cluster and must return once that
-        scheduler is running. ``log`` receives a row for each pod. With ``ends_with_steps``, the run ends
-        after its last step and the duration is only an upper limit.
+        """Sets up the run.
+
+        - ``interruptible``: cancelling the task ends the run early, but still returns a result.
+        - ``connect``: is called with the cluster, and must return once an external scheduler is running.
+        - ``log``: receives a CSV row for each pod.
+        - ``ends_with_steps``: the run ends after its last step, and the duration is only an upper limit.
         """
         self.loaded = loaded
         self.seed = loaded.scenario.seed if seed is None else seed
@@ -164,8 +166,8 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Pass the nodes to the cluster separately from the snapshot, so that their heartbeats can be
-            # turned off.
+            # Remove the nodes from the snapshot and pass them as ``nodes`` below, where their heartbeats can
+            # be turned off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(

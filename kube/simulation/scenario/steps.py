@@ -233,8 +233,8 @@ class AdminActionRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # If evicted replicas did not become ready again, report that as the reason for keeping the node.
-            # It is the root cause even if a PodDisruptionBudget blocked the drain.
+            # Report why the node can't be removed. Evicted replicas that stayed unready are the root cause,
+            # even if a PodDisruptionBudget then blocked the drain.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))

@@ -22,8 +22,8 @@ _HEARTBEAT_INDEPENDENT_API_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""The API groups whose objects are unrelated to node heartbeats. If a scenario creates other objects, such as
-admission policies that could reject a heartbeat, heartbeats must stay on.
+"""The API groups whose objects can't interfere with node heartbeats. A scenario that creates only such
+objects can skip heartbeats. An admission policy, by contrast, could reject a heartbeat.
 """
 
 _ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9

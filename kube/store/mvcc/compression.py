@@ -20,8 +20,8 @@ _RAW_DEFLATE_WBITS: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
 """The size of the compression dictionary. Deflate can't look back much further than this."""
 _MIN_VALUES_PER_DICTIONARY: Final = 256
-"""A compression dictionary is replaced only after it has been used for this many values. This limits the
-number of old dictionaries, which stay in memory for as long as a value uses them.
+"""How many values must be compressed with a dictionary before it may be replaced. Frequent replacement would
+waste memory, because each compressed value keeps its dictionary alive.
 """
 _MAX_PREFIX_COMPRESSORS: Final = 200
 _LENGTH_PREFIX_BYTES: Final = 4

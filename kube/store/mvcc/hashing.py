@@ -15,9 +15,7 @@ from kube.store.mvcc.kvstore import KVStore
 STEP = 1 << 20
 """The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The fixed cost of hashing one key version, expressed in bytes. The total cost is this plus the size of the
-value.
-"""
+"""The overhead of hashing one key version, as an equivalent number of bytes. It counts toward ``STEP``."""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
@@ -55,7 +53,7 @@ class IncrementalKeySpaceHasher:
         self._compact_revision = kv.compact_revision
         self._sum = 0
         self._keys: list[bytes] = []
-        """The keys whose value at the compact revision has not been hashed yet."""
+        """The keys that remain to be hashed, each with the value that it had at the last compaction."""
         self._changes = 0
         """How many of the changes since the last compaction have been hashed."""
         if kv.compact_revision > 0:

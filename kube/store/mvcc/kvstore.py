@@ -24,15 +24,15 @@ NEVER_COMPACTED = -1
 _PRUNE_BATCH_KEYS = 64
 """The number of keys that pruning examines in one step."""
 _KEYS_PER_CHANGE = 4
-"""Scanning this many keys takes about as long as pruning one change from the history. Used to size pruning batches."""
+"""A ratio for sizing pruning batches: visiting this many keys costs about as much as pruning one change."""
 _CHANGES_PER_KEY = 16
-"""Scanning this many changes takes about as long as pruning one key's old versions. Used to size pruning batches."""
+"""A ratio for sizing pruning batches: reading this many changes costs about as much as pruning one key."""
 _MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
 _CHANGES_PER_COMPRESSION = 12
-"""Compressing one value takes about as long as pruning this many changes. Used to size pruning batches."""
+"""A ratio for sizing pruning batches: compressing one value costs about as much as pruning this many changes."""
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
@@ -73,9 +73,9 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 class KVSnapshot(msgspec.Struct, frozen=True):
     """The keyspace as of ``revision``. The data is shared with the store, not copied.
 
-    ``bases`` holds each key's version from just before ``base_revision``, and ``changes`` holds all later
-    changes in order. ``base_revision`` is the compact revision, or an earlier one while compacted history is
-    still being freed.
+    ``bases`` holds each key's version from just before ``base_revision``. Replaying ``changes`` on top of it
+    rebuilds the keyspace. ``base_revision`` is normally the compact revision, but is older while compacted
+    history is still being freed.
     """
 
     revision: int
@@ -279,7 +279,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # a batch that reached the limit may lack keys after its last one
+            last = min(full)  # beyond this key, one of the two lists may be incomplete
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -368,10 +368,11 @@ class KVStore:
 
     def _prune_to_revision(self, floor: int) -> Iterator[int]:
         """Frees the history that is not needed to read revision ``floor`` or later, and recomputes ``bases``.
-        If the store is compacted again meanwhile, a later pass handles that.
+        Yields the amount of work done after each step. A compaction that happens meanwhile is left to the
+        next call.
 
-        In a large keyspace, this also compresses the values in ``bases``, because they are old and may not be
-        used for a long time.
+        In a large keyspace, also compresses the values written before ``floor``, which may not be read for a
+        long time.
         """
         changes = self.changes
         passed = changes.iter_range(

@@ -1,9 +1,9 @@
 """Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes first and then new
 ones, in batches.
 
-Watches on the same range form a group, so each change is matched and converted to an event only once. Watches
-created with ``patient`` tolerate a short delay. A large group of them gets its events later, so that writers
-don't have to wait.
+Watches on the same range form a group, so each change is matched and converted to an event only once. If a
+group is large and its watches allow it (``patient``), delivery is postponed, so that writers don't have to
+wait.
 """
 
 from bisect import bisect_left
@@ -23,18 +23,21 @@ MAX_IMMEDIATE_WATCHES = 64
 until ``deliver_postponed_watch_events`` is called.
 """
 MAX_UNINDEXED_CHANGES = 64
-"""If there are at most this many changes, each watch scans all of them, which is cheaper than building an index."""
+"""When watches catch up on more than this many past changes, their key ranges are indexed first. For fewer
+changes, it is cheaper for each watch to scan them all.
+"""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
 class _WatchGroup(Struct, eq=False):
-    """A group of watches that receive the same events. ``floor`` is their start revision if that is in the
-    future, and 0 otherwise.
+    """A group of watches that receive the same events.
 
-    A large group is served in several steps. Meanwhile, ``batch`` is being delivered, ``unserved`` lists the
-    watches that still need it, and ``pending`` collects newer events.
+    - ``floor``: the watches' start revision if that is in the future, and 0 otherwise.
+    - ``batch``: the events being delivered, which takes several steps in a large group.
+    - ``unserved``: the watches that have not received ``batch`` yet.
+    - ``pending``: the events collected for the next batch.
     """
 
     key: bytes
@@ -139,8 +142,8 @@ class WatchableStore:
     def _read_changes_for_watch_catch_up(
         self, lacking: Iterable[_MissingRange]
     ) -> dict[_MissingRange, list[KeyValue]]:
-        """Returns the past changes for each (key, range end, start revision) in ``lacking``. If there are few
-        changes in total, the results also include changes to other keys.
+        """Returns the past changes for each (key, range end, start revision) in ``lacking``. The caller must
+        still filter them by key, because a short history is returned unfiltered.
         """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
         if len(every) <= MAX_UNINDEXED_CHANGES:
@@ -165,8 +168,8 @@ class WatchableStore:
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _needs_catch_up(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch still needs past events. If it is up to date, starts sending it new
-        events. If its start revision is compacted, fails it.
+        """Returns whether the watch still needs past events. As a side effect, a watch that has caught up is
+        subscribed to new events, and one that needs compacted history fails with CompactedError.
         """
         if not watch.active or watch.group is not None:
             return False

@@ -4,19 +4,24 @@ from msgspec import Struct
 
 
 class Config(Struct, frozen=True, kw_only=True):
-    """All times are in ticks.
+    """The settings of a Raft member. All times are in ticks.
 
-    - ``election_ticks``: a follower without a leader starts an election after one to two times this timeout.
-    - ``eager_commit``: send a new commit index to followers immediately instead of with the next append or
-      heartbeat. This costs a round of messages per commit and only helps reads and watches on followers.
-    - ``thrifty``: send new entries only to as many followers as a quorum needs, and let the rest lag by up to
-      this many entries. Lagging followers get the entries in one batch when they fall further behind, when a
-      follower doesn't respond, or on the next tick. Followers also learn of commits in steps of this many
-      entries or with a heartbeat, so they apply entries in batches. 0 sends everything immediately.
-    - ``max_inflight``, ``max_inflight_bytes``: limits on a follower's unacknowledged appends. A single append
-      may exceed the byte limit.
-    - ``max_uncommitted_size``: a leader rejects a proposal that would raise its uncommitted entries above
-      this many bytes, unless nothing else is uncommitted.
+    ``election_ticks`` is the election timeout. A follower without a leader starts an election after one to
+    two times this long.
+
+    ``eager_commit`` sends a new commit index to followers immediately instead of with the next append or
+    heartbeat. This costs a round of messages per commit and only helps reads and watches on followers.
+
+    ``thrifty`` is how many entries a follower may lag behind, to save messages; 0 allows no lag. Only as many
+    followers as a quorum needs get new entries immediately. The rest get a batch when they exceed this lag,
+    when a follower doesn't respond, or on the next tick. Commits are announced in steps of the same size, or
+    with a heartbeat.
+
+    ``max_inflight`` and ``max_inflight_bytes`` limit a follower's unacknowledged appends. A single append may
+    exceed the byte limit.
+
+    ``max_uncommitted_size`` limits the bytes of a leader's uncommitted entries. A proposal that would exceed
+    it is rejected, unless nothing else is uncommitted.
     """
 
     id: int

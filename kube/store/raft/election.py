@@ -37,8 +37,8 @@ def become_candidate(raft: RaftState, *, transfer: bool = False) -> None:
 def become_leader(raft: RaftState) -> None:
     raft.become_role(Role.LEADER, raft.term, raft.id)
     last = raft.log.last_index
-    # The unapplied entries may contain a configuration change, and only one may be pending at a time. Block
-    # new configuration changes until all these entries are applied.
+    # Only one configuration change may be pending at a time, and the existing log may contain one. Block new
+    # configuration changes until the existing log is applied.
     raft.pending_conf_index = last
     raft.update_progress_map(last + 1)
     raft.progress[raft.id].recent_active = True

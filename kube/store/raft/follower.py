@@ -35,8 +35,8 @@ def on_append(raft: RaftState, message: AppendEntries) -> None:
         return
     entries = message.entries
     if not prev and not raft.conf.voters:
-        # Ask for a snapshot first. The log does not record the initial members, so the log alone would give
-        # this member the wrong configuration.
+        # This member is new and doesn't know the voters, so ask for a snapshot. The log alone is not enough,
+        # because it does not record the initial members.
         raft.messages.append(
             AppendResponse(message.from_, raft.id, raft.term, prev, rejected=True, unconfigured=True)
         )
@@ -59,11 +59,11 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """Handles a snapshot. The snapshot may not list this member yet. In that case, the entry that adds the
-    member follows in the log.
+    """Handles a snapshot from the leader. It is accepted even if it does not list this member, because a
+    later log entry then adds the member.
 
-    The snapshot's configuration takes effect only when the snapshot is applied, because the caller may still
-    be applying earlier entries.
+    The snapshot's membership does not take effect until the caller applies the snapshot, because the caller
+    may still be applying earlier entries.
     """
     _record_leader_contact(raft, message.from_)
     snapshot = message.snapshot

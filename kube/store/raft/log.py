@@ -196,8 +196,8 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # These entries were overwritten and then restored while they were being persisted. They don't
-            # need to be written again.
+            # While these entries were being written, one leader replaced them and a later leader sent them
+            # again. They are on disk now, so leave them out of the next Ready.
             self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:

@@ -30,9 +30,8 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 class HardState(msgspec.Struct, frozen=True):
     """The state that must be in stable storage before a message that depends on it is sent (Raft figure 2).
 
-    ``commit`` may lag behind the real commit index, but it must be synced along with the entries. Otherwise,
-    a member could forget that a configuration change was committed, and win an election among outdated
-    voters.
+    ``commit`` may be outdated, but must be synced whenever entries are. Otherwise a restarted member could
+    miss a committed membership change, and be elected by the old set of voters.
     """
 
     term: int = 0
@@ -121,8 +120,8 @@ class RequestVote(_Message, frozen=True, tag=True):
 class VoteResponse(_Message, frozen=True, tag=True):
     """The response to a RequestVote.
 
-    As in raft-rs, a rejection includes the index and term of the voter's last committed entry. This can tell
-    the candidate that the voter's removal is committed, so that its vote is no longer needed.
+    As in raft-rs, a rejection includes the index and term of the voter's last committed entry. If the voter
+    has been removed from the cluster, the candidate learns from this that it no longer needs that vote.
     """
 
     rejected: bool

@@ -89,8 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # Don't reset the election timer here. A member that can't campaign must still vote for others,
-            # which it may refuse to do until the timer has expired.
+            # Don't reset the election timer here. A member may refuse votes until its timer expires, so one
+            # that can't campaign itself could block every election.
             election.campaign(self)
 
     def campaign(self) -> None:
@@ -199,7 +199,7 @@ class Raft(RaftState):
             if message.pre:
                 return True  # a pre-vote request does not change the term
         elif isinstance(message, VoteResponse) and message.pre and not message.rejected:
-            return True  # this is only the term that the candidate proposed, so don't adopt it
+            return True  # a granted pre-vote only echoes the proposed term, so don't adopt that term
         leads = isinstance(message, (AppendEntries, Heartbeat, InstallSnapshot))
         self.become_follower(message.term, message.from_ if leads else NO_NODE)
         return True

@@ -16,17 +16,17 @@ _LEADER = Role.LEADER
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """The work that the application must do next, in this order:
+    """The work that the application must do next, in this order.
 
-    1. Write ``snapshot``, ``entries`` and ``hard_state`` to stable storage, with an fsync if ``must_sync``.
-       Write the hard state after the entries, so that a crash that truncates the file can't leave a commit
-       index without its entries.
-    2. Only then send ``messages``. If ``early`` is set, the messages come from a leader and don't depend on
-       this Ready being persisted. They may then be sent first, so that followers write in parallel with the
-       leader (dissertation §10.2.1).
-    3. Apply ``snapshot`` and ``committed`` to the state machine. For an entry whose data is a ConfChange,
-       call
-       ``RawNode.apply_conf_change`` at that point in the sequence.
+    First, write ``snapshot``, ``entries`` and ``hard_state`` to stable storage, with an fsync if
+    ``must_sync``. Write the hard state after the entries, so that a crash can't leave a commit index without
+    its entries.
+
+    Second, send ``messages``. If ``early`` is set, they come from a leader and may be sent before the write,
+    so that followers write in parallel (dissertation §10.2.1).
+
+    Third, apply ``snapshot`` and ``committed`` to the state machine. Call ``RawNode.apply_conf_change`` when
+    you reach an entry with a ConfChange.
 
     ``hard_state`` is set if the term or vote changed, or if new entries come with a new commit index. It is
     also set after a ConfChange is applied, so that a restarted member does not request votes from removed

@@ -42,8 +42,8 @@ def apply_conf_change(raft: RaftState, change: ConfChange) -> ConfState:
 
 
 def _update_leader_for_new_conf(raft: RaftState) -> None:
-    """Updates the leader for a new configuration: probes new members from the end of the log, and commits the
-    entries that the new quorum already has.
+    """Updates the leader after a membership change. Starts replicating to new members, and commits the
+    entries that a majority of the new voters already has.
     """
     known = raft.progress
     raft.update_progress_map(max(raft.log.last_index, 1))

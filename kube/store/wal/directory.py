@@ -81,8 +81,9 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_leave_followers_no_space(self, pending: int) -> bool:
-        """Returns whether the leader could fill the shared disk by writing ``pending`` bytes. The followers
-        would then have no room, and nothing could be committed, not even a deletion.
+        """Returns whether a disk that the members share lacks room for all of them to write ``pending``
+        bytes. If the leader used up the space, the followers could store nothing, so not even a deletion
+        could be committed.
         """
         if not self._shared:
             return False

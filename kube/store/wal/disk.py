@@ -193,7 +193,7 @@ if sys.platform == "win32":
     _READ_WRITE = os.O_RDWR | os.O_BINARY
 
     def _try_lock(descriptor: int) -> bool:
-        import msvcrt  # noqa: PLC0415  # Windows only
+        import msvcrt  # noqa: PLC0415  # lazy import: Windows only
 
         # Lock a byte far past the PID in the file, so that other processes can still read the PID.
         os.lseek(descriptor, 1 << 20, os.SEEK_SET)

@@ -39,10 +39,11 @@ _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """The write-ahead log's size settings, in bytes:
-    - ``allocation``: how much disk space is preallocated at a time. On a full disk, half of this remains for
-      delete requests.
-    - ``reserve``: the space that only Raft's own records may use.
+    """The write-ahead log's size settings, in bytes.
+
+    ``allocation`` is how much disk space is preallocated at a time. The log tries to keep half of that
+    unused, so that delete requests still fit once the disk is full. ``reserve`` is the space that only Raft's
+    own records may use.
     """
 
     segment_bytes: int = 64 << 20
@@ -134,10 +135,10 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Tries to preallocate ``size`` more bytes of log space, and returns whether they fit. The space
-        reserved for Raft's own records doesn't count.
+        """Returns whether ``size`` more bytes fit in the log without using the space reserved for Raft's own
+        records. Preallocates disk space as needed.
 
-        If they fit but without half an ``allocation`` to spare, sets ``full`` as an early warning. Raises
+        Sets ``full`` as an early warning once less than half of ``allocation`` would remain. Raises
         LogFailedError, or OSError for errors other than lack of space.
         """
         options = self._site.options
@@ -154,8 +155,9 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # The disk is nearly full, but a delete request may still fit. If a restart or a new segment has
-        # released the preallocated space, allocate just what is needed.
+        # The disk is nearly full, but a delete request may still fit in the preallocated space. After a
+        # restart or in a new segment that space may be missing, so try to allocate only what this write
+        # needs.
         return needed <= self._allocated or self._try_preallocate_segment(needed)
 
     def _try_preallocate_segment(self, size: int) -> bool:
@@ -262,7 +264,8 @@ class Wal:
     def close(self) -> None:
         """Closes the files. Unflushed records are lost.
 
-        The sync mark file is synced first, so that recovery can detect later corruption of the log.
+        First syncs the file that records the log's synced length, so that recovery can detect later
+        corruption.
         """
         if self.failed is None:
             with contextlib.suppress(OSError):  # this file only helps detect corruption

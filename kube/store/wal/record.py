@@ -96,11 +96,11 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord
 def count_torn_tail_bytes(
     file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
 ) -> int:
-    """Returns how many bytes of an incomplete write follow ``end``, the end of the segment's intact records.
-    These bytes must be truncated.
+    """Returns the length of the partly written data after ``end``, where the segment's intact records stop.
+    The caller must truncate that data.
 
-    Raises DamagedFileError if the damage is in data that was synced. That covers the first ``synced`` bytes,
-    or the whole segment if another one follows it (``sealed``).
+    Raises DamagedFileError if the damage is in data that had been synced. The first ``synced`` bytes are
+    known to be synced, and so is all of a ``sealed`` segment, one that is not the last.
     """
     if end < synced:
         raise DamagedFileError(
@@ -118,8 +118,9 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Returns the offset of a later intact record that proves that the damaged bytes at ``end`` had been
-    synced, or None.
+    """Searches for an intact record that was written after the damaged bytes at ``end`` had been synced.
+    Returns its offset, or None. Such a record proves that the damage is corruption and not an interrupted
+    write.
 
     The search gives up after reading ``_MAX_SEARCH_FACTOR`` times the segment size. Otherwise a stored value
     that imitates many long records could make it very slow.

@@ -40,7 +40,7 @@ class RecoveredLog(Struct):
     hard_state: HardState
     entries: list[Entry]
     start_term: int = 0
-    """The term of the log's own entry at ``start``, or 0 if that entry was not read."""
+    """The term of the log entry at the snapshot's index (``start``), or 0 if that entry was not read."""
     size: int = 0
     """The total size of the records in bytes."""
     snapshot_size: int = 0

@@ -107,8 +107,8 @@ def encode_batch(batch: WalWriteBatch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
-    """Decodes a log record. Raises DamagedFileError on failure. The CRC has already been checked, so such a
-    record must come from another program.
+    """Decodes a log record whose CRC has already been checked. Raises DamagedFileError on failure, which
+    means that another program wrote the record.
     """
     try:
         stored = _decode_batch(payload)

@@ -1,9 +1,10 @@
 """Stores a member's log, hard state and snapshots both in memory, where Raft reads them, and on disk.
 
-``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``sync_to_disk`` writes
-and syncs the change. Until then, the member must not send messages that depend on it. A new snapshot is
-written whenever the log has grown as large as the state. As a result, each byte is written about twice, and
-startup reads about twice the size of the state.
+``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. The member must not send
+messages that depend on the change until ``sync_to_disk`` has written it.
+
+A new snapshot is written whenever the log has grown as large as the last snapshot. Each byte is therefore
+written about twice, and startup reads about twice the snapshot's size.
 """
 
 import asyncio
@@ -264,11 +265,11 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot of about ``state_bytes`` bytes. Does
-        nothing unless that is smaller than the current snapshot.
+        """Frees space on a full disk by requesting a new snapshot, if the data has shrunk since the last one.
+        ``state_bytes`` is the data's approximate current size.
 
-        To make room for it, the older of the two snapshots on disk is deleted first, along with the log
-        segments before the current snapshot.
+        To make room for the new snapshot, the older of the two on disk is deleted first, along with the log
+        segments before the newer one.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot_write(make_room=True)

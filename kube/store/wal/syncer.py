@@ -57,8 +57,8 @@ class _BlockingIoJob:
 
 
 class ThreadedIoExecutor:
-    """Runs work on a dedicated thread, which lives from the first call until ``close``. An executor would
-    cost three times as much per call.
+    """Runs work on a dedicated thread, which lives from the first call until ``close``. The standard
+    library's thread pool would cost three times as much per call.
     """
 
     def __init__(self, name: str) -> None:

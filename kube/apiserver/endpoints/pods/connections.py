@@ -154,7 +154,7 @@ class PodConnectHandler:
         call = replace(call, verb=info.verb or "get", body=options.type(path=path))
         target: ProxyTarget = await self._backend.connect(call, user, path, observation=request.observation)
         if not target.node:
-            from kube.apiserver.endpoints.pods.proxy import HttpRequestProxy  # noqa: PLC0415  # most clusters proxy nothing
+            from kube.apiserver.endpoints.pods.proxy import HttpRequestProxy  # noqa: PLC0415  # lazy import: most clusters proxy nothing
 
             return await HttpRequestProxy(self._ports).forward_request(request, target, path)
         kubelet = self._find_kubelet(target.node)

@@ -77,7 +77,7 @@ async def _send_log(
     response: HttpUpgrade,
 ) -> None:
     """Sends an empty WebSocket message, then one message per log chunk."""
-    from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+    from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
     async def serve(socket: "web.WebSocketResponse") -> None:
         async def send_log_chunk(piece: bytes) -> None:

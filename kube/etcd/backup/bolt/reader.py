@@ -95,8 +95,9 @@ class BoltDatabase:
 
     def read_node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
         """Reads the B+tree node at ``page``. Returns its bytes, page type, element count and file offset.
+        Raises CorruptFileError.
 
-        Raises CorruptFileError. If ``page`` is out of range, the error reports the file offset ``parent``.
+        ``parent`` is the file offset of the element that refers to this page.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:
@@ -213,12 +214,11 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """Returns the offset at which the element headers end and the elements' data begins.
+    """Returns the offset at which the element headers end and the elements' data begins. Raises
+    CorruptFileError if the headers don't fit in the node.
 
-    The data must be in order and must not overlap. Overlapping elements would let a small corrupt file expand
-    to a huge amount of data.
-
-    Raises CorruptFileError.
+    Callers start from this offset to check that elements don't overlap. Overlapping elements would let a
+    small corrupt file expand to a huge amount of data.
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):

@@ -29,8 +29,8 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
-"""The maximum size of a leaf, unless a single element is larger. Leaves span several pages, because single
-pages would waste half their space on 2 KB values.
+"""The maximum size of a leaf, unless a single element is larger. It is several pages, because a one-page leaf
+fits only one 2 KB value and would be half empty.
 """
 ELEMENTS_PER_YIELD: Final = 500
 """How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""

@@ -23,8 +23,8 @@ _MAX_ENDED_STREAMS: Final = 512
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
 _MAX_OVERHEAD_FRAMES: Final = 1_000
-"""The initial limit on stream resets and similar frames that a peer could use to flood the server. Each
-completed response raises the limit by one.
+"""Flood protection: how many stream resets and similar frames a peer may send on one connection. Each
+completed response allows one more.
 """
 _PING_STRIKES: Final = 2
 _MAX_QUEUED_BYTES: Final = 8_388_608
@@ -234,11 +234,11 @@ class Connection:
         return self._queued + (self._unwritten if self.output else 0) > _MAX_QUEUED_BYTES
 
     def call_when_not_congested(self, turn: Callable[[], bool]) -> None:
-        """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
-        returns False if it is no longer needed.
+        """Queues the callback ``turn`` to run when the connection is no longer congested.
 
-        Waiting callbacks run one at a time. Call ``wake_next_waiter`` after producing the data, so that the
-        next callback can run. The transport also calls it after writing ``output``.
+        Only one queued callback is woken at a time. A callback that no longer wants to send returns False, so
+        that the next one runs instead. After sending, call ``wake_next_waiter``. The transport also calls
+        that method after writing ``output``.
         """
         self._waiting.append(turn)
 
@@ -411,8 +411,8 @@ class Connection:
             stream.receiver.on_data(data, ended=ended)
 
     def _on_closed_stream_frame(self, id_: int) -> None:
-        """Handles a frame for a closed stream. This is not an error if the peer may not have known yet that
-        the stream was closed.
+        """Handles a frame for a closed stream. The frame is ignored if the server closed the stream while the
+        peer was still sending. Otherwise, it is a protocol violation.
         """
         if id_ > self._last_stream or not id_ & 1:
             raise ConnectionFault(

@@ -1,9 +1,11 @@
-"""Header compression (RFC 7541): a decoder with its dynamic table, and an encoder without one.
+"""HTTP/2 header compression (HPACK, RFC 7541).
 
-The server's headers rarely vary, so they are encoded once, without the dynamic table. Clients mostly repeat
-their headers, so decoded blocks are cached until the table changes.
+The encoder does not use the dynamic table, because the server's headers rarely vary and are encoded only
+once. The decoder caches decoded header blocks until its dynamic table changes, because clients mostly repeat
+their headers.
 
-Only the tables of the ``hpack`` library are used, because its decoder is four times slower.
+The ``hpack`` library supplies only the static table and Huffman decoding. Its own decoder is four times
+slower than this one.
 """
 
 from collections import deque
@@ -41,7 +43,9 @@ class HeaderListTooLargeError(HpackError):
 
 
 def encode_integer(value: int, prefix_bits: int, first: int) -> bytes:
-    """Encodes an integer (RFC 7541, 5.1). ``first`` holds the flag bits that precede the prefix."""
+    """Encodes an integer (RFC 7541, 5.1). The value starts in the low ``prefix_bits`` bits of the first byte.
+    ``first`` holds the high bits of that byte.
+    """
     limit = (1 << prefix_bits) - 1
     if value < limit:
         return bytes((first | value,))

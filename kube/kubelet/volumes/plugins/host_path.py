@@ -36,7 +36,9 @@ async def set_up_host_path_volume(volume: Volume, context: VolumeSetupContext) -
 
 
 def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
-    """Returns the host path for a path inside the node, and whether it is read-only. The innermost mount wins."""
+    """Translates a path inside the node to a host path, using the mount with the longest matching prefix.
+    Also returns whether that mount is read-only.
+    """
     for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
         if Path(path).is_relative_to(mount.node_path):
             return str(mount.host_path / Path(path).relative_to(mount.node_path)), mount.read_only
@@ -44,8 +46,9 @@ def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, boo
 
 
 async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
-    """Checks or creates a hostPath. The check runs inside the node, whose /run differs from this process's.
-    Raises ValueError for the wrong type, or RuntimeServiceError if the path can't be created.
+    """Checks a hostPath's type, creating the path if the type asks for that. This runs inside the node,
+    because the node has its own /run. Raises ValueError for the wrong type, or RuntimeServiceError if the
+    path can't be created.
     """
     path, type_ = source.path, source.type or ""
     if type_:

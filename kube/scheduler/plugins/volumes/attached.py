@@ -82,7 +82,7 @@ class AttachedVolumeTracker:
 
     def _mark_changed_nodes_stale(self) -> None:
         columns = self._columns
-        if self._pods is not columns.volumes:  # the columns were rebuilt
+        if self._pods is not columns.volumes:  # the scheduler cache was rebuilt
             self._pods = columns.volumes
             self._stale = self._pods.subscribe_to_changed_nodes()
             self._names = []

@@ -94,7 +94,7 @@ class VolumeBinding(VectorPlugin):
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        # There is no filter result if the profile enables only this plugin's Score extension point.
+        # The filter result is missing if the profile enables this plugin for Score but not for Filter.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.score_nodes(verdict, view.columns)[view.rows]
 
@@ -122,8 +122,8 @@ class VolumeBinding(VectorPlugin):
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
         """Returns the existing volumes that each of the pod's PVCs can bind to.
 
-        If ``verdict`` is another pod's filter result, there are no such volumes: pods share a result only if
-        all their PVCs need new volumes.
+        ``verdict`` may have been computed for another pod. Results are reused only between pods whose PVCs
+        all need new volumes, so each PVC then gets an empty list.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options

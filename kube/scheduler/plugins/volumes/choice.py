@@ -47,8 +47,8 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""The key under which a volume is indexed: its StorageClass, and the namespace and name of the PVC that it is
-reserved for. Both are empty for a free volume.
+"""An index key for PersistentVolumes: (StorageClass, PVC namespace, PVC name). The PVC is the one that the
+volume is reserved for. An unreserved volume has an empty PVC namespace and name.
 """
 
 
@@ -60,8 +60,8 @@ class VolumeFilterResult(Struct, eq=False):
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """Pairs each unbound PVC with its candidate volumes. Each volume has a mask of the nodes on which it
-    would be chosen. On all other nodes, a new volume would be provisioned.
+    """Pairs each unbound PVC with a list of (existing volume, mask of the nodes on which the PVC would get
+    that volume). On nodes that are in no mask, a new volume would be provisioned.
     """
 
 
@@ -135,8 +135,8 @@ class VolumeMatcher:
         return verdict
 
     def score_nodes(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
-        """Returns each node's score. On a node where any PVC can bind to an existing volume, only the
-        existing volumes are scored.
+        """Scores each node by its free storage. The score is based on the existing volumes that the PVCs
+        would bind to on that node. If there are none, it is based on the capacity for new volumes.
         """
         existing, new = StorageUtilization(columns.size), StorageUtilization(columns.size)
         for claim, options in verdict.options:

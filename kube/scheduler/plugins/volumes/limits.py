@@ -26,7 +26,9 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _VOLUME_LIMIT_EXCEEDED_CODE: Final = 1
 _FIRST_MISSING_DRIVER_CODE: Final = 2
-"""The first rejection code for a missing CSI driver. The pod's second required driver gets the next code, and so on."""
+"""Rejection code ``_FIRST_MISSING_DRIVER_CODE + i`` means that the node lacks the CSI driver at index ``i``
+of the pod's required drivers.
+"""
 
 
 class NodeVolumeLimits(VectorPlugin):

@@ -127,10 +127,11 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_ids_with_shareable_flag(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns (disk key, whether the disk can be shared) pairs for a volume. Pods on one node can share a
-    disk only if it is read-only.
+    """Returns (disk ID, is shareable) pairs for a volume. A disk is shareable between pods on a node if it is
+    read-only, except for AWS EBS disks.
 
-    A Ceph RBD disk gets one key per monitor, because one common monitor is enough for a conflict.
+    A Ceph RBD disk gets one ID per monitor, because two RBD volumes for the same image conflict if they have
+    any monitor in common.
     """
     if (gce := volume.gce_persistent_disk) is not None:
         return [(("gce", gce.pd_name), gce.read_only)]

@@ -354,8 +354,8 @@ def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _remove_hpas_without_load(loaded: LoadedScenario) -> LoadedScenario:
-    """Removes the HPAs of workloads that have no configured load. Pods from a cluster dump use no CPU in the
-    simulation, so these HPAs would scale their workloads down to the minimum.
+    """Removes a cluster dump's HPAs if the scenario gives their workloads no CPU load. Those pods use no CPU
+    in the simulation, so the HPAs would scale them down to the minimum.
     """
     if loaded.origin is None or not loaded.origin.is_dump:
         return loaded

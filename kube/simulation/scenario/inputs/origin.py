@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
-"""The prefix of the message that says a cluster dump's autoscalers were disabled. Scenarios enable them
-again, so they drop this message.
+"""The start of the note that says that a cluster dump's autoscalers were disabled. This note is not shown,
+because a scenario enables the autoscalers again.
 """
 
 

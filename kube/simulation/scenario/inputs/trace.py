@@ -106,10 +106,11 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Guesses whether the times are seconds or spreadsheet dates (days since 1900). Returns "d" for dates.
+    """Returns "d" if the times look like spreadsheet dates (days since 1900), or "" if they look like
+    seconds.
 
-    The times count as dates if all are in ``_SERIAL_DAYS`` and their decimals look like times of day. Adds a
-    warning whenever all are in that range, because the guess may be wrong.
+    Dates must all lie in ``_SERIAL_DAYS`` and have decimals that look like times of day. If all times lie in
+    that range, a warning is added either way, because the guess may be wrong.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

@@ -60,7 +60,8 @@ class ReadyThreshold(str):
 
     def is_met(self, fewest: int, lowest: float) -> bool:
         """Returns whether a workload met the threshold. ``fewest`` is its lowest number of ready replicas,
-        and ``lowest`` its lowest ratio of ready to desired replicas. A ratio of 1 always meets the threshold.
+        and ``lowest`` its lowest ratio of ready to desired replicas. A workload that always had all desired
+        replicas ready passes, however few they were.
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9

@@ -47,9 +47,7 @@ class AvailabilityGapRecord(Struct, kw_only=True):
     fewest: int
     ready: int = 1
     desired: int = 1
-    """The desired replica count when the ratio of ready to desired replicas was lowest. ``ready`` is from the
-    same moment.
-    """
+    """``ready`` and ``desired`` are the replica counts from the moment when their ratio was lowest."""
     downtime: float = 0.0
     has_lost: bool = False
     """Whether a ready replica was lost, as opposed to new replicas not being ready yet."""
@@ -109,14 +107,14 @@ class WorkloadAvailabilityStats:
             self.gap, gap.end = None, now
             if (
                 now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # a brief shortfall may be due to an outdated desired count, as with DaemonSets
+            ):  # use the current desired count, because the earlier one may have been stale, as with DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
 
     def finish(self, now: float) -> None:
-        """Ends the measurement. If replicas are still missing, that availability gap is recorded regardless
-        of its cause.
+        """Ends the measurement. If replicas are still missing, this is recorded as a gap, even if they are
+        just starting normally.
         """
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
@@ -161,8 +159,8 @@ class AvailabilityTracker:
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The replica losses of each time span that the caller is observing, such as a node drain. The caller
-        adds and removes the entries, and each lost replica is recorded in all of them.
+        """The replicas lost during each ongoing operation, such as a node drain. The caller adds an entry
+        when the operation starts and removes it afterwards. Each lost replica is recorded in all entries.
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
@@ -219,7 +217,7 @@ class AvailabilityTracker:
         else:
             replicas.unready[uid] = pod
         desired = replicas.desired
-        if replicas.kind == "Pod":  # a pod without a controller is desired until the user deletes it
+        if replicas.kind == "Pod":  # a bare pod counts as one desired replica until the user deletes it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:

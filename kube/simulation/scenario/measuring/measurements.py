@@ -31,8 +31,8 @@ _TRANSIENT_REASONS: Final = (
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""A warning that is usually transient is reported only after this many occurrences. For an HPA warning, that
-takes two minutes.
+"""How often a normally transient warning must occur before it is reported. An HPA takes two minutes to warn
+this often.
 """
 
 

@@ -95,7 +95,8 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # A resource has no data if no pod that requests it was scheduled. Treat it as fully used.
+        # There is no data if no pod that requests this resource was ever scheduled. Count the resource as
+        # fully used in that case.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
@@ -114,7 +115,7 @@ def _availability_severity(each: Availability) -> int:
 
 
 def _is_batch_workload(workload: str, result: Result) -> bool:
-    """Returns whether a scenario workload has no long-running replicas whose availability is tracked."""
+    """Returns whether a workload only runs to completion, as Jobs do. It then has no availability record."""
     return all((each.workload or OTHER_WORKLOAD_NAME) != workload for each in result.availability)
 
 
