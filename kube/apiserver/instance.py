@@ -181,6 +181,7 @@ class ApiServerInstance:
             controllers=options.controllers,
             service_range=options.service_range,
             tuning=options.tuning,
+            features=options.features,
             components={"etcd-0": self._store_check.check, **build_component_checks(options)},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # _service_addresses is assigned later
         )
@@ -346,9 +347,6 @@ class ApiServerInstance:
             )
 
     def _create_ip_repair_controller(self, client: TypedClient) -> IPAddressRepairController:
-        """Creates the controller that repairs IPAddress objects. It also creates the missing IPAddresses of
-        Services that earlier releases stored.
-        """
         services = self.stores["", "services"]
         assert isinstance(services.strategy, ServiceStrategy)
         return IPAddressRepairController(

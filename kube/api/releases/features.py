@@ -2,8 +2,9 @@
 
 Each row of ``releases.tsv`` describes a feature gate or a release. There is one column per Kubernetes
 version, which holds ``on``, ``off``, ``-`` (not added yet) or ``gone`` (removed). A ``!`` marks a locked
-gate. The last columns list the fields, resources and admission plugins that the row enables. Source:
-pkg/features/kube_features.go and k8s.io/api of each release.
+gate. For gates that have an effect here, ``:alpha`` or ``:beta`` gives the stage. The last columns list the
+fields, resources and admission plugins that the row enables. Source: pkg/features/kube_features.go and
+k8s.io/api of each release.
 """
 
 from collections.abc import Iterator, Mapping
@@ -18,13 +19,17 @@ from kube.base.version import KUBERNETES_VERSIONS
 
 GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
 POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
+_STAGE_SWITCHES: Final = {"AllAlpha": "alpha", "AllBeta": "beta"}
+"""The gates that set all gates of a stage, except those that are set by name."""
 _DEPENDENCIES: Final = {
     "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
     "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
     "DRAWorkloadResourceClaims": ("GenericWorkload",),
+    "GangScheduling": ("GenericWorkload",),
     "InPlacePodVerticalScalingMemoryBackedVolumes": ("NodeDeclaredFeatures",),
     "PodGroupPreemptionPolicy": ("GenericWorkload",),
     "TopologyAwareWorkloadScheduling": ("GenericWorkload",),
+    "WorkloadAwarePreemption": ("GangScheduling",),
     "WorkloadWithJob": ("GenericWorkload",),
 }
 """The gates that must be on for another gate to be turned on. Upstream has more such rules."""
@@ -39,7 +44,6 @@ class FeatureSpec(Struct, frozen=True):
     - ``api``: the gate works both on and off.
     - ``none``: the gate has no effect that API clients can see.
     - ``locked``: the gate can't be changed.
-    - ``fixed``: this server always uses the gate's latest default.
     """
     fields: tuple[str, ...] = ()
     """The API fields that depend on this feature, such as ``core/v1.PodSpec.hostnameOverride``."""
@@ -48,7 +52,10 @@ class FeatureSpec(Struct, frozen=True):
     plugins: tuple[str, ...] = ()
 
     def state_in_version(self, version: str) -> str:
-        return self.history[KUBERNETES_VERSIONS.index(version)]
+        return self.history[KUBERNETES_VERSIONS.index(version)].partition(":")[0]
+
+    def stage_in_version(self, version: str) -> str:
+        return self.history[KUBERNETES_VERSIONS.index(version)].partition(":")[2]
 
     def is_enabled_by_default(self, version: str) -> bool:
         """Returns whether the feature is enabled by default in a version. A removed gate keeps its last value."""
@@ -108,27 +115,14 @@ def resolve_features(
     unsupported gate setting.
     """
     defaults, chosen = _default_features(version or LATEST.version), dict(gates or {})
+    stages = {stage: chosen.pop(name) for name, stage in _STAGE_SWITCHES.items() if name in chosen}
     for name, is_on in chosen.items():
         _validate_gate_setting(name, defaults.version, is_on=is_on)
-    gangs = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
-    if runtime_config and POD_GROUP_API_VERSION in runtime_config:
-        gangs.add(runtime_config[POD_GROUP_API_VERSION])
-    elif runtime_config and not gangs and defaults is LATEST:
-        gangs.add(runtime_config.get("api/beta", runtime_config.get("api/all", False)))
-    if len(gangs) > 1:
-        raise ValueError(
-            f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
-        )
-    if True in gangs:
-        if defaults is not LATEST:
-            raise ValueError(
-                f"PodGroups ({POD_GROUP_API_VERSION}, {GANG_SCHEDULING_GATES[0]}) need Kubernetes {LATEST.version} here"
-            )
-        # If PodGroups were enabled through --runtime-config rather than feature gates, also enable their
-        # ResourceClaims by default.
-        if chosen.keys().isdisjoint(GANG_SCHEDULING_GATES):
-            chosen.setdefault("DRAWorkloadResourceClaims", True)
-        chosen |= dict.fromkeys(GANG_SCHEDULING_GATES, True)
+    if defaults is LATEST:
+        chosen |= _pod_group_gates(chosen, runtime_config or {})
+    for name, gate in FEATURE_SPECS.items():
+        if (stage := gate.stage_in_version(defaults.version)) in stages:
+            chosen.setdefault(name, stages[stage])
     found = (
         EnabledFeatureGates(name for name in FEATURE_SPECS if chosen.get(name, name in defaults))
         if chosen
@@ -147,6 +141,24 @@ def resolve_features(
     return defaults if found == defaults else found
 
 
+def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bool]) -> dict[str, bool]:
+    """Returns the gates that follow from turning PodGroups on or off, by a gate or in the runtime config."""
+    settings = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
+    if POD_GROUP_API_VERSION in runtime_config:
+        settings.add(runtime_config[POD_GROUP_API_VERSION])
+    elif not settings and runtime_config.get("api/beta", runtime_config.get("api/all")):
+        settings.add(True)
+    if len(settings) > 1:
+        raise ValueError(
+            f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
+        )
+    gates = {name: is_on for is_on in settings for name in GANG_SCHEDULING_GATES}
+    # With the runtime config alone, PodGroups also get their ResourceClaims.
+    if True in settings and chosen.keys().isdisjoint((*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")):
+        gates["DRAWorkloadResourceClaims"] = True
+    return gates
+
+
 def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
     gate = FEATURE_SPECS.get(name)
     if gate is None or gate.effect == "release":
@@ -161,11 +173,6 @@ def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
     if state.endswith("!") and is_on != gate.is_enabled_by_default(version):
         raise ValueError(
             f"cannot set feature gate {name} to {str(is_on).lower()}, feature is locked to {str(not is_on).lower()}"
-        )
-    if gate.effect == "fixed" and is_on != (name in LATEST):
-        raise ValueError(
-            f"the gate {name} can't be turned {'on' if is_on else 'off'} here: "
-            "leave it out, or use the real kube-apiserver"
         )
 
 

@@ -151,6 +151,8 @@ class DefaultObjectBootstrapper:
 
     async def ensure_service_cidr(self, cidrs: str, now: float) -> None:
         """Ensures that the default ServiceCIDR, `kubernetes`, exists and is ready. Raises ApiError."""
+        if "MultiCIDRServiceAllocator" not in self._features:
+            return
         metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(SERVICE_CIDR_FINALIZER,))
         wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
         await self._ensure_objects([wanted], _merge_by_keeping_existing)

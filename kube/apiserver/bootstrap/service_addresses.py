@@ -30,9 +30,10 @@ from kube.apiserver.registry.services.ip_addresses import (
     service_owns_address,
 )
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
+from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
-from kube.apiserver.storage.interface import ListOptions, Selection, StorageWatch, StoredEvent, WatchOptions
+from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import SeededRandom
 from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
@@ -45,10 +46,6 @@ from kube.store.errors import StoreError
 
 _REPORTING_CONTROLLER: Final = "ipallocator-repair-controller"
 _WATCH_CHANGES_ONLY: Final = WatchOptions(send_initial_events=False)
-_CACHE_SYNC_LIST_OPTIONS: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""List options that match no objects. Listing with them is a cheap way to wait until the watch cache has
-reached the store's latest revision.
-"""
 _REPAIR_BATCH_SIZE: Final = 500
 """The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
@@ -113,6 +110,8 @@ class IPAddressRepairController:
 
     async def start_or_retry_in_background(self) -> None:
         """Like ``start``, but retries in the background instead of raising if stored objects cannot be read."""
+        if isinstance(self._ips, LegacyIPAllocator):  # it uses no IPAddress objects
+            return
         try:
             await self.start()
         except (ApiError, StorageError):
@@ -267,7 +266,7 @@ class IPAddressRepairController:
     async def _wait_for_caches(self) -> None:
         """Wait until the caches have the store's latest state."""
         for storage in (self._ips.ranges, self._services.storage, self._addresses.storage):
-            await storage.get_list(_CACHE_SYNC_LIST_OPTIONS)
+            await storage.get_list(CACHE_SYNC_LIST_OPTIONS)
 
     async def _repair_service(self, namespace: str, name: str, *, warns: bool) -> None:
         entry = self._services.storage.get_cached_entry(
@@ -287,7 +286,7 @@ class IPAddressRepairController:
             if fault.step == "write":
                 if address is not None:
                     await self._delete_address(address)
-                await self._ips.create_ip_address(self._build_context(), service, ip)
+                await self._ips.try_reserve(self._build_context(), service, ip)
             if warns or fault.step == "report":
                 await self._record_event(fault, service)
 

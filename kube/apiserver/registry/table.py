@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import POD_GROUPS, Resource
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.authorization.interface import ALLOW_ALL, Authorizer
@@ -54,6 +55,7 @@ from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter, make_field_getter
 from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceIPAndPortRanges
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
+from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator
 from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
@@ -194,6 +196,7 @@ def install_all_resources(
     prepare_ips: Callable[[], Awaitable[None]] | None = None,
     service_range: str = DEFAULT_CIDR,
     tuning: Tuning = DEFAULT_TUNING,
+    features: EnabledFeatureGates = LATEST,
 ) -> Mapping[Name, Store]:
     """Installs every resource in the registry's table, and returns the stores by group and resource. Raises
     LookupError if a resource has no handler.
@@ -240,9 +243,12 @@ def install_all_resources(
                 addresses, cidrs = (
                     get_store("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
                 )
+                services = _create_storage(resource, make_storage)
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
+                if "MultiCIDRServiceAllocator" not in features:
+                    ips = LegacyIPAllocator(service_range, addresses, cidrs.storage, services)
                 ranges = ServiceIPAndPortRanges(service_range, *tuning.service_node_port_range)
-                allocator = ServiceAllocator(ranges, ips, _create_storage(resource, make_storage))
+                allocator = ServiceAllocator(ranges, ips, services)
                 return ServiceStrategy(resource, allocator, get_store("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
                 return ResourceClaimStrategy(resource, get_store("", "namespaces"), authorizer)

@@ -217,6 +217,12 @@ class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
     continue_: str = ""
 
 
+CACHE_SYNC_LIST_OPTIONS: Final = ListOptions(selection=Selection(namespace="-", name="-"))
+"""List options that match no objects. Listing with them is a cheap way to wait until the watch cache, and
+therefore every watch, has reached the store's latest revision.
+"""
+
+
 class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The options of a watch request. If ``resource_version`` is "" or "0", the watch first sends the current
     state, unless ``send_initial_events`` is False.

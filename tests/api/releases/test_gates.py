@@ -1,5 +1,6 @@
 """The feature gates that act on objects, in both positions."""
 
+import asyncio
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -8,6 +9,8 @@ import pytest
 
 from kube import Cluster
 from kube.api.releases.features import resolve_features
+from kube.apimachinery.errors import ApiError
+from kube.base.version import KUBERNETES_VERSIONS
 from kube.testing.thread import cluster_in_thread
 from tests.api.releases.gate_cases import GATES, describe_reply, run_steps
 from tests.conformance.rest import Rest
@@ -19,6 +22,7 @@ BARE: dict[str, Any] = {
     "disable_admission_plugins": ("ServiceAccount",),
 }
 CONTAINER = {"name": "a", "image": "a"}
+POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [CONTAINER]}}
 
 
 def as_list(expected: str | list[str] | None) -> list[str]:
@@ -100,3 +104,64 @@ async def test_the_controller_reports_that_it_lacks_the_recreate_strategy() -> N
         await cluster.settled()
         assert [each.reason for each in await cluster.client.list("events")] == ["UnknownStrategy"]
         assert not await cluster.client.list("pods")
+
+
+@pytest.mark.parametrize(
+    ("version", "gates", "on", "off"),
+    [
+        ("1.34", {"AllAlpha": True}, ["EnvFiles", "PodLevelResources"], ["CoordinatedLeaderElection"]),
+        ("1.34", {"AllAlpha": True, "EnvFiles": False}, ["HostnameOverride"], ["EnvFiles"]),
+        ("1.35", {"AllBeta": False}, ["SidecarContainers"], ["EnvFiles", "WatchList"]),
+        ("1.35", {"AllBeta": False, "WatchList": True}, ["WatchList"], ["EnvFiles"]),
+        ("1.37", {"AllBeta": False}, ["HostnameOverride"], ["EnvFiles"]),
+        ("1.37", {"AllBeta": True}, ["GenericWorkload"], ["CompositePodGroup"]),
+    ],
+)
+def test_all_alpha_and_all_beta_set_the_other_gates_of_their_stage(version, gates, on, off) -> None:
+    features = resolve_features(version, gates)
+    assert [name for name in (*on, *off) if name in features] == on
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", KUBERNETES_VERSIONS)
+@pytest.mark.parametrize("is_on", [False, True], ids=["off", "on"])
+async def test_pods_run_with_all_alpha_and_beta_gates(version: str, is_on: bool) -> None:
+    gates = {"AllAlpha": is_on, "AllBeta": is_on}
+    async with Cluster(nodes=1, kubernetes_version=version, feature_gates=gates) as cluster:
+        await cluster.client.create(POD)
+        await cluster.client.wait_for("pod", "a", lambda pod: pod.status.phase == "Running")
+
+
+async def test_before_1_37_pods_can_name_a_pod_group_but_the_api_is_not_served() -> None:
+    pod = POD | {"spec": POD["spec"] | {"schedulingGroup": {"podGroupName": "a"}}}
+    async with Cluster(kubernetes_version="1.36", feature_gates={"GenericWorkload": True}, **BARE) as cluster:
+        assert (await cluster.client.create(pod)).spec.scheduling_group.pod_group_name == "a"
+    with pytest.raises(ValueError, match=r"1\.36 does not serve scheduling\.k8s\.io/v1beta1"):
+        resolve_features("1.36", {"GenericWorkload": True}, {"scheduling.k8s.io/v1beta1": True})
+
+
+async def test_the_legacy_allocator_uses_each_ip_once_and_writes_no_ip_addresses() -> None:
+    def service(name: str, ip: str = "") -> dict[str, Any]:
+        spec = {"clusterIP": ip, "ports": [{"port": 80}]}
+        return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}
+
+    small = BARE | {"service_cluster_ip_range": "10.96.0.0/28"}
+    legacy = {"feature_gates": {"MultiCIDRServiceAllocator": False}, "kubernetes_version": "1.33"}
+    async with Cluster(listen=("127.0.0.1", 0), **legacy, **small) as cluster:
+        client = cluster.client
+        created = await asyncio.gather(*(client.create(service(f"s{number}")) for number in range(13)))
+        ips = [each.spec.cluster_ip for each in created]
+        assert set(ips) == {f"10.96.0.{number}" for number in range(2, 15)}
+        with pytest.raises(ApiError, match="range is full"):
+            await client.create(service("late"))
+        with pytest.raises(ApiError, match=r"The range of valid IPs is 10\.96\.0\.0/28"):
+            await client.create(service("outside", "10.0.0.1"))
+        await client.delete("service", "s0")
+        assert (await client.create(service("late"))).spec.cluster_ip == ips[0]
+        assert not await client.list("ipaddresses")
+        assert not await client.list("servicecidrs")
+        snapshot = await cluster.snapshot()
+    for settings in (legacy, {}):
+        async with Cluster(snapshot=snapshot, **settings, **small) as copy:
+            with pytest.raises(ApiError, match="provided IP is already allocated"):
+                await copy.client.create(service("again", ips[1]))

@@ -53,7 +53,8 @@ def test_the_table_names_what_exists_and_each_working_gate_has_an_effect() -> No
         ("1.33", {"EnvFiles": True}, "Kubernetes 1.33 has no gate EnvFiles"),
         ("1.36", {"ImageVolume": False}, "feature is locked to true"),
         ("1.33", {"AuthorizeWithSelectors": False}, "requires AuthorizeWithSelectors feature"),
-        ("1.36", {"GenericWorkload": True}, "need Kubernetes 1.37"),
+        ("1.36", {"WorkloadAwarePreemption": True}, "features that are disabled: .GangScheduling"),
+        ("1.37", {"AllAlpha": True}, "features that are disabled: .GenericWorkload"),
         ("1.32", {}, "is one of 1.33, "),
     ],
 )

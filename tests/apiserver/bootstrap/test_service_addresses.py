@@ -135,14 +135,14 @@ async def test_after_a_restart_services_of_all_ranges_are_in_order(instance, sto
 async def test_repairs_go_on_after_the_watches_have_ended_during_one(instance, monkeypatch):
     client, services = client_of(instance), instance.stores["", "services"]
     await client.create(service("a", IP))
-    write, is_writing, may_write = services.strategy.ips.create_ip_address, asyncio.Event(), asyncio.Event()
+    write, is_writing, may_write = services.strategy.ips.try_reserve, asyncio.Event(), asyncio.Event()
 
     async def slowly(*given):
         is_writing.set()
         await may_write.wait()
         return await write(*given)
 
-    monkeypatch.setattr(services.strategy.ips, "create_ip_address", slowly)
+    monkeypatch.setattr(services.strategy.ips, "try_reserve", slowly)
     await client.delete(IPAddress, IP)
     await is_writing.wait()
     services.storage._watchers.close()

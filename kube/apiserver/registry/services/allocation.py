@@ -15,13 +15,9 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, NumberRange
-from kube.apiserver.storage.interface import ListOptions, Selection, Storage, StoredEvent, WatchOptions
+from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, Storage, StoredEvent, WatchOptions
 
 PORT_ALLOCATED_MESSAGE: Final = "provided port is already allocated"
-_CACHE_SYNC_LIST_OPTIONS: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""List options that match no objects. Listing with them is a cheap way to wait until the watch cache, and
-therefore every watch, has reached the store's latest revision.
-"""
 _FIRST_DRY_RUN_PORT: Final = 32769
 """The first of the placeholder node ports that a dry run returns, as in upstream. A dry run allocates no real ports."""
 
@@ -92,7 +88,7 @@ class ServiceAllocator:
     async def load_ports(self) -> None:
         """Wait until the node ports of all stored services are known. Raises ApiError."""
         if self._held is not None and not self._held.ended:
-            await self._services.get_list(_CACHE_SYNC_LIST_OPTIONS)
+            await self._services.get_list(CACHE_SYNC_LIST_OPTIONS)
             return
         held = _NodePortTracker(self.ports)
         watch = await self._services.watch(WatchOptions(), held)

@@ -25,7 +25,7 @@ from kube.store.errors import StoreError
 IP_ALLOCATED_MESSAGE: Final = "provided IP is already allocated"
 IP_OUT_OF_RANGE_MESSAGE: Final = "the provided network does not match the current range"
 
-_Spans = dict[str, list[NumberRange]]
+RangesByFamily = dict[str, list[NumberRange]]
 """Maps each IP family to its address ranges."""
 
 
@@ -62,7 +62,7 @@ class IPAllocator:
         await self._wait_until_ready()
         if not _ranges_contain(await self._usable_ranges(), ip):
             raise AllocationError(IP_OUT_OF_RANGE_MESSAGE)
-        if not await self.create_ip_address(ctx, service, ip):
+        if not await self.try_reserve(ctx, service, ip):
             raise AllocationError(IP_ALLOCATED_MESSAGE)
 
     async def allocate_next(self, ctx: Context, service: Service, family: str) -> str:
@@ -78,7 +78,7 @@ class IPAllocator:
                     is not None
                 ):
                     continue
-                if await self.create_ip_address(ctx, service, ip):
+                if await self.try_reserve(ctx, service, ip):
                     return ip
         raise AllocationError(RANGE_FULL_MESSAGE)
 
@@ -109,8 +109,8 @@ class IPAllocator:
             await self._prepare()
         await self._addresses.storage.start()
 
-    async def create_ip_address(self, ctx: Context, service: Service, ip: str) -> bool:
-        """Creates the IPAddress. Returns False if it already exists. Raises InvalidAddressError or ApiError."""
+    async def try_reserve(self, ctx: Context, service: Service, ip: str) -> bool:
+        """Reserves the IP by creating its IPAddress. Returns False if it already exists. Raises InvalidAddressError or ApiError."""
         if not service.metadata.name:
             raise InvalidAddressError(ip)
         wanted = build_ip_address(ip, service, ctx.now)
@@ -130,9 +130,9 @@ class IPAllocator:
             *self._default.values(),
             *(cidr for entry in self.ranges.peek_all() for cidr in entry.object.spec.cidrs),
         }
-        return _ranges_contain(_ranges_by_family(cidrs), ip)
+        return _ranges_contain(ranges_by_family(cidrs), ip)
 
-    async def _usable_ranges(self) -> _Spans:
+    async def _usable_ranges(self) -> RangesByFamily:
         """Returns the address ranges available for allocation, starting with the default range. Raises ApiError."""
         await self.ranges.start()
         memo = self.ranges.memoized_results
@@ -141,21 +141,21 @@ class IPAllocator:
             stored = [entry.object for entry in self.ranges.peek_all()]
             for found in sorted(stored, key=_is_service_cidr_usable):
                 usable.update(dict.fromkeys(found.spec.cidrs, _is_service_cidr_usable(found)))
-            memo[IPAllocator] = _ranges_by_family(cidr for cidr, is_usable in usable.items() if is_usable)
-        spans: _Spans = memo[IPAllocator]
+            memo[IPAllocator] = ranges_by_family(cidr for cidr, is_usable in usable.items() if is_usable)
+        spans: RangesByFamily = memo[IPAllocator]
         return spans
 
 
-def _ranges_by_family(cidrs: Iterable[str]) -> _Spans:
+def ranges_by_family(cidrs: Iterable[str]) -> RangesByFamily:
     """Converts CIDRs to address ranges by IP family, skipping invalid CIDRs."""
-    spans: _Spans = {"IPv4": [], "IPv6": []}
+    spans: RangesByFamily = {"IPv4": [], "IPv6": []}
     for network in map(parse_cidr, cidrs):
         if network is not None:
             spans[f"IPv{network.version}"].append(cidr_to_range(str(network)))
     return spans
 
 
-def _ranges_contain(spans: _Spans, ip: str) -> bool:
+def _ranges_contain(spans: RangesByFamily, ip: str) -> bool:
     address = parse_ip(ip)
     return address is not None and any(
         span.first <= int(address) <= span.last for span in spans[f"IPv{address.version}"]
