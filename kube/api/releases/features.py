@@ -146,7 +146,7 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
     settings = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
     if POD_GROUP_API_VERSION in runtime_config:
         settings.add(runtime_config[POD_GROUP_API_VERSION])
-    elif not settings and runtime_config.get("api/beta", runtime_config.get("api/all")):
+    elif not settings and runtime_config.get("api/beta", runtime_config.get("api/all", False)):
         settings.add(True)
     if len(settings) > 1:
         raise ValueError(
