@@ -1,18 +1,34 @@
 """Detects the directories of a kubebuilder or operator-sdk project, which is identified by its PROJECT file."""
 
+import re
 import shlex
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from kube.shake import manifests
 from kube.shake.core.installation import find_manager_image
 
+_DEPLOY_RECIPE: Final = re.compile(r"^deploy:.*\n((?:\t.*\n?)*)", re.MULTILINE)
+_KUSTOMIZE_DIRECTORY: Final = re.compile(r"(?:build|-k) +(config/[\w./-]+)")
+
+
+def find_deployed_directory(project: Path) -> Path:
+    """Returns the kustomize directory that ``make deploy`` installs. In some projects, config/default is only
+    a base that can't be applied on its own.
+    """
+    makefile = project / "Makefile"
+    text = makefile.read_text(encoding="utf-8", errors="replace") if makefile.is_file() else ""
+    match _KUSTOMIZE_DIRECTORY.findall("".join(_DEPLOY_RECIPE.findall(text))):
+        case [str(name)] if (project / name).is_dir():
+            return project / name
+    return project / "config/default"
+
 
 def fill_flags_from_project_layout(flags: dict[str, Any]) -> None:
     """Fills in missing flags from the project layout and prints them. Raises UsageError or ShakeSetupError."""
-    default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
+    default, crds, samples = find_deployed_directory(Path()), Path("config/crd"), Path("config/samples")
     is_project = Path("PROJECT").is_file() and default.is_dir()
     taken = []
     if not flags["samples"]:

@@ -9,6 +9,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
+from kube.cli.shake.project import find_deployed_directory
 from kube.shake import manifests
 from kube.testing import ShakeSetupError, shake
 from tests.cli.shake.test_command import running
@@ -153,6 +154,21 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     }
     write(tmp_path, files)
     return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("makefile", "expected"),
+    [
+        ("deploy: manifests\n\tcd config/manager\n\tkubectl apply -k config/other\n", "other"),
+        ('deploy:\r\n\t"$(KUSTOMIZE)" build config/other | kubectl apply -f -', "other"),
+        ("deploy:\n\ttrue\nundeploy:\n\tkubectl delete -k config/other\n", "default"),
+        ("deploy:\n\tkubectl apply -k config/missing\n", "default"),
+        ("deploy:\n\tkubectl apply -k config/other\n\tkubectl apply -k config/default\n", "default"),
+    ],
+)
+def test_the_setup_is_what_make_deploy_installs(makefile: str, expected: str, tmp_path: Path) -> None:
+    write(tmp_path, {"Makefile": makefile, "config/other/kustomization.yaml": ""})
+    assert find_deployed_directory(tmp_path) == tmp_path / "config" / expected
 
 
 @pytest.mark.long
