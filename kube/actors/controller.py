@@ -42,8 +42,8 @@ LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 MAX_STALE_CACHE_RETRIES: Final = 5
-"""How many times in a row a user-defined controller may fail with Conflict or NotFound before this counts as
-a real error. Until then, a stale cache is assumed to be the cause.
+"""A user-defined controller's Conflict and NotFound errors are only logged after this many retries, because a
+stale cache is the likely cause.
 """
 
 MAX_DELAY_SECONDS: Final = 600.0
@@ -55,9 +55,8 @@ Message = str | Synced | AddAfter | _RequeueDelayExpired
 """A message to a controller actor. A plain string is a key to reconcile immediately."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
-"""A function that registers event handlers with informers and returns the informers' names. The controller
-starts reconciling once it has a `Synced` message for each name. The function runs on every start of the
-actor, so a restart queues all keys again.
+"""A function that registers a controller's event handlers, and returns the names of the informers that must
+sync before reconciling begins. It is called again whenever the actor restarts.
 """
 
 
@@ -116,7 +115,7 @@ class Controller(Actor[Message]):
         self._running = 0
         self._timer: Timer | None = None
         self._causes: dict[str, Cause] = {}
-        """For each queued key, the ``Cause`` that records what last triggered it."""
+        """The event that last triggered each queued key, for logs and traces."""
         self._unsynced: dict[str, None] = {}
         self._log_muted_until: dict[str, float] = {}
         """For each failing key, the time until which its failures are not logged."""

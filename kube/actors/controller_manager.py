@@ -54,8 +54,8 @@ class ActivateController(Struct, frozen=True):
 
 
 class CheckControllerStateRequest(Request[dict[str, list[str]]]):
-    """Asks the manager to check its controllers' in-memory state, in tests on an idle cluster. The reply
-    lists, per controller, the differences from the state that a restart would rebuild.
+    """Asks the manager how each controller's in-memory state differs from what a restart would rebuild. Use
+    it only in tests, on an idle cluster.
     """
 
 
@@ -122,12 +122,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         activated: set[str] | None = None,
         watch_crds: bool = True,
     ) -> None:
-        """``resources`` are the resources that the API serves, by default the built-in ones. If
-        ``watch_crds`` is false, ``resources`` must also list the custom resources.
+        """``resources`` lists the served resources, by default the built-in ones. If ``watch_crds`` is false,
+        it must include the custom resources.
 
-        ``activated`` collects the names of the controllers that were started on demand. Pass the same set to
-        a restarted manager: it then starts those controllers immediately, so that they clean up after objects
-        deleted in the meantime.
+        ``activated`` records which on-demand controllers have started. Pass the same set after a restart, so
+        that they start immediately and clean up after objects deleted during the restart.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -172,8 +171,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         return self._load_crds_and_start_controllers()
 
     async def _load_crds_and_start_controllers(self) -> None:
-        """Loads the CRDs before starting the controllers, because user-defined controllers request their
-        listers immediately.
+        """Loads the CRDs first, because user-defined controllers need listers for custom resources as soon as
+        they start.
         """
         try:
             for crd in await TypedClient(self._transport).list(CustomResourceDefinition):
@@ -296,8 +295,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
-            # After a restart, requeue the keys that were waiting for the caches to catch up. The informers
-            # would not resend the key of a deleted object.
+            # After a restart, requeue the keys that were waiting for a stale cache. If a key's object was
+            # deleted, no informer would queue it again.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),

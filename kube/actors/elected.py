@@ -41,8 +41,8 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """A name for the subset of controllers that this process runs, or "" if it runs all of them. Each subset
-    has its own Lease. While another process runs all controllers, this process does not run its subset.
+    """The name of the subset of controllers that this process runs, or "" for all controllers. Each subset
+    has its own Lease, and pauses while another process runs all controllers.
     """
 
 
@@ -94,8 +94,8 @@ class LeaderElectedRunner(Actor[None]):
             get_underlying_clock(context.clock)
         )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
-        # Measure Lease expiry with the stopwatch, which keeps counting while the process is suspended. The
-        # event loop's clock could be stale, because it is only updated between iterations.
+        # Measure Lease expiry with the stopwatch. The event loop's cached time could be stale after the
+        # process was suspended.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))

@@ -151,8 +151,8 @@ class Controller:
 
 
 def _create_actor_system(client: Client) -> ActorSystem:
-    """Creates an actor system that is deterministic under a simulated clock. It has a fixed seed and reuses
-    the event loop's stopwatch.
+    """Creates an actor system with a fixed seed and the event loop's existing stopwatch, so that simulated
+    runs are deterministic.
     """
     return ActorSystem(
         clock=client.clock, chance=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch

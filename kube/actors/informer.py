@@ -50,9 +50,7 @@ an empty tuple or list, which is faster to check than an empty iterator.
 """
 
 Missed = Callable[[T | None, T | None], str]
-"""A fallback that maps a change (old, new) to one key. It is called if computing the change's normal keys
-raised an exception.
-"""
+"""Returns a fallback key for a change (old, new) if the ``Keys`` function raised an exception."""
 
 
 class WatchStream(ListWatch[T]):
@@ -272,9 +270,7 @@ class InformerFactory:
                 self._context.tasks.start(informer.clear_cache(), name=f"empty {resource.group_resource}")
 
     def _on_informer_done(self, resource: Resource, informer: Informer[Any]) -> None:
-        """Removes an informer's metrics when the owning actor stops, for example after losing leadership.
-        Otherwise the metrics would suggest a stuck cache.
-        """
+        """Removes a stopped informer's metrics, which would otherwise look like those of a stuck cache."""
         if self._informers.get(resource.gvr) is informer:
             self._remove_metrics(resource)
 

@@ -79,9 +79,7 @@ def _start_subprocess() -> Popen[bytes]:
 
 
 def _query_jq_subprocess(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
-    """Sends a request and returns the response, or empty bytes if the subprocess died from a timeout or lack
-    of memory.
-    """
+    """Sends a request to jq and returns the response. Returns empty bytes if jq timed out or ran out of memory."""
     assert process.stdin is not None
     assert process.stdout is not None
     if is_new:

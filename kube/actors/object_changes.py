@@ -11,11 +11,9 @@ from kube.client.typed import TypedClient
 
 
 class ObjectChanged(msgspec.Struct, frozen=True):
-    """A change to an object. If ``old`` and ``new`` are both None, the message marks the end of the initial
-    list.
+    """A change to an object. A message with neither ``old`` nor ``new`` marks the end of the initial list.
 
-    ``to`` is the actor instance that subscribed. It lets a restarted actor recognize messages that were meant
-    for its previous instance.
+    ``to`` is the actor instance that subscribed, so that a restarted actor can recognize stale messages.
     """
 
     to: Actor[Any]

@@ -60,8 +60,8 @@ _NO_DESCRIPTIONS: Final = OpenAPITypeDescriptions("", {})
 
 
 def select_version_directory(names: Mapping[int, str]) -> str:
-    """Returns the directory for the preferred Kubernetes version, or for the closest older one. Falls back to
-    the oldest version, or to "" if there are no directories.
+    """Returns the directory of the newest version up to ``PREFERRED_MINOR_VERSION``, or else of the oldest
+    version. Returns "" if ``names`` is empty.
     """
     older = [minor for minor in names if minor <= PREFERRED_MINOR_VERSION]
     if older:

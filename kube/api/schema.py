@@ -93,9 +93,7 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""Maps a Go package to the package that it imports under the alias ``v1``. In all other packages, ``v1``
-means core/v1.
-"""
+"""What the import alias ``v1`` means in each Go package, if it does not mean core/v1."""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",

@@ -58,8 +58,7 @@ def identity_converter(value: Any) -> Any:
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Returns the value to use for an argument, or raises TypeError.
 
-    If None, 0 or "" does not match the annotation and the parameter has a falsy default, that default is
-    returned.
+    A wrongly typed None, 0 or "" is replaced by the parameter's default, if that default is also falsy.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
@@ -162,8 +161,7 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    # Reject a string where a list is expected. "" and "*" are harmless, because iterating over them does not
-    # split them.
+    # Reject a string where a list is expected, unless it is too short to be split into characters, like "*".
     if kind in _LIST_LIKE_TYPES:
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))

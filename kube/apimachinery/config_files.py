@@ -188,8 +188,8 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
 def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
     """Decodes a file's bytes to a string, or raises ConfigFileError.
 
-    Pass a ``warnings`` list for a CSV file. The file may then be in Windows-1252 instead of UTF-8, which adds
-    a warning to the list.
+    Passing a ``warnings`` list enables a fallback to Windows-1252, meant for CSV files. Using the fallback
+    adds a warning.
     """
     try:
         if warnings is None:

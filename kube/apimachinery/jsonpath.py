@@ -178,8 +178,8 @@ def _build_constant_evaluator(value: JsonTree) -> Step:
 
 
 def _make_error_raising_step(what: str) -> Step:
-    """Returns a JSONPath step that raises an error when it is evaluated. As in Kubernetes, an unknown
-    identifier or operator is not a parse error, and only leaves the printer column empty.
+    """Returns a JSONPath step that always fails, for an unknown identifier or operator. As in Kubernetes,
+    such a path parses, and its printer column stays empty.
     """
 
     def raise_unrecognized(_: list[JsonTree]) -> list[JsonTree]:

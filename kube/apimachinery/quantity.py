@@ -54,8 +54,8 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""Maps each binary suffix to a digit limit. Upstream always prints a quantity with more digits in canonical
-form, but may keep a shorter one as written.
+"""For each binary suffix, the most digits that a quantity can have and still be printed as written instead of
+in canonical form.
 """
 
 

@@ -23,18 +23,18 @@ from kube.base.cache import memoize
 from kube.base.cost import LOOP_BUDGET, charge_loop_work_budget
 
 _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
-"""The RE2 memory limits in bytes, tried in order when compiling a pattern. The small limit comes first,
-because RE2 fills any spare memory with its state cache.
+"""The RE2 memory limits in bytes. The small one is tried first, because RE2's state cache grows to fill
+whatever limit it gets.
 """
 _MAX_LENGTH: Final = 250_000
-"""The size limit for patterns passed to RE2. A pattern's size is its length plus its repeat counts, such as
-the 9 in `a{9}`. RE2's own memory limit is not enough, because RE2 checks it only after expanding repetitions.
+"""The limit on a pattern's length plus its repeat counts, such as the 9 in `a{9}`. RE2 checks its own memory
+limit too late, after expanding repetitions.
 """
 _REPEAT_COUNT_RE: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED_GROUP_MESSAGE: Final = "missing closing )"
 _MAX_OPTIONAL_REPETITIONS: Final = 2_000
-"""A pattern with more optional repetitions than this is rewritten, because RE2 would take quadratic time to
-compile it. `?` counts as 1 and `{0,9}` as 9.
+"""The limit on optional repetitions, where `?` counts as 1 and `{0,9}` as 9. Patterns above it are rewritten,
+because RE2 would compile them in quadratic time.
 """
 _OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)

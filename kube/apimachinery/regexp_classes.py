@@ -17,8 +17,8 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-"""The maximum number of distinct character classes and non-ASCII characters in a pattern that uses a Unicode
-class. It is limited because each one requires a scan of all code points.
+"""In a pattern with a Unicode class, the limit on distinct character classes and non-ASCII characters. Each
+of them costs a scan of all code points.
 """
 _MAX_REWRITTEN_PATTERN_LENGTH: Final = 2 << 20
 
@@ -39,8 +39,8 @@ _TOKEN: Final = re.compile(
 _UNICODE_CLASS_OR_ESCAPE_RE: Final = re.compile(rf"(?P<named>{_UNICODE_CLASS_PATTERN})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches regex tokens that can tell non-ASCII characters apart, such as a Unicode class. Case-insensitive
-ASCII letters can too, and ``_FOLD_TO_ASCII`` covers them.
+"""Matches regex tokens that may match some non-ASCII characters but not others, such as a Unicode class. Case
+folding is handled by ``_FOLD_TO_ASCII``.
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 

@@ -28,8 +28,8 @@ class _RepetitionInstruction(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The number of values that this loop's counter can take. It is used as the base when the counters of
-        nested loops are packed into one integer.
+        """The number of values that this loop's counter can take. The counters of nested loops are stored as
+        the digits of one integer.
         """
         return max(self.least, self.most, 1) + 1
 

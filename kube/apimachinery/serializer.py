@@ -76,10 +76,10 @@ def enc_hook(value: Any) -> Any:
 _DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
     partial(msgspec.json.Decoder, dec_hook=dec_hook)
 )
-"""Maps each type to its decoder. Decoders are created on first use, under a lock.
+"""Maps each type to its decoder, which is created on first use.
 
-The lock prevents a segfault. While msgspec creates a decoder, the type information on its Structs is
-incomplete, so no other thread may use it.
+Creation takes a lock, because another thread could segfault on the incomplete type information that msgspec
+is still building.
 """
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
@@ -93,8 +93,8 @@ encode_into: Final = _ENCODER.encode_into
 def ensure_decoder(kind: type[T]) -> type[T]:
     """Creates the type's msgspec decoder under a lock, and returns the type.
 
-    msgspec creates decoders in a way that is not thread-safe. Call this before passing msgspec any type that
-    contains API types or is shared between threads.
+    Decoder creation is not thread-safe, so call this before using msgspec on a type that contains API types
+    or is shared between threads.
     """
     _DECODERS[kind]
     return kind

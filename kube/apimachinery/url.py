@@ -20,7 +20,7 @@ _HOST: Final = re.compile(rf"""[^{_UNRESERVED_CHARS}!"$&'()*+,:;<=>\[\]]""")
 """Matches the characters that must be escaped in a URL's host."""
 
 _KEPT_AS_WRITTEN_RE: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
-"""Matches characters that may appear unescaped in a URL's path or fragment without causing it to be re-escaped."""
+"""Matches special characters that are left unescaped in a URL's path or fragment."""
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f]")
 _SCHEME: Final = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*)?:")

@@ -21,12 +21,13 @@ T = TypeVar("T")
 
 
 class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
-    """A change to a watched object.
+    """A change to a watched object. The content of `object` depends on the event type:
+    - ADDED, MODIFIED: the new state.
+    - DELETED: the last state, with the deletion's resourceVersion.
+    - BOOKMARK: only a resourceVersion.
+    - ERROR: a `meta.v1.Status`. The stream then ends.
 
-    `object` depends on the type. ADDED and MODIFIED carry the new state. DELETED carries the last state, with
-    the resourceVersion of the deletion. BOOKMARK carries only a resourceVersion. ERROR carries a
-    `meta.v1.Status` and ends the stream. `cause` is what triggered the change, if this process knows; it is
-    never serialized.
+    `cause` is for tracing, and is never serialized.
     """
 
     type: str

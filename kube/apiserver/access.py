@@ -52,11 +52,13 @@ if TYPE_CHECKING:
 
 
 class AuthnAuthzStack:
-    """Holds the API server's authenticators and authorizers.
+    """The API server's authenticators and authorizers. Raises ConfigurationError if a setting needs a
+    disabled feature gate.
 
-    ``service_account_key`` (PEM) signs service account tokens, and ``client_ca`` holds the CAs for client
-    certificates. ``client`` returns the HTTP client for identity providers and webhooks. ``has_gangs`` says
-    whether PodGroups are served. Raises ConfigurationError if a setting needs a feature gate that is off.
+    - ``service_account_key`` (PEM) signs service account tokens.
+    - ``client_ca`` verifies client certificates.
+    - ``client`` returns the HTTP client for identity providers and webhooks.
+    - ``has_gangs`` is true if PodGroups are served.
     """
 
     def __init__(

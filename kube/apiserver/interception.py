@@ -142,8 +142,8 @@ class ApiRequestInterceptor:
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self.deadline: RequestDeadline | None = None
-        """The timeout for HTTP write requests, or None before the first request. Fault injection suspends it,
-        so that an injected delay can outlast it.
+        """The timeout for HTTP write requests, or None before the first request. It is kept here so that
+        ``kube shake`` can suspend it.
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
@@ -193,8 +193,8 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """Wraps a Backend to log requests and inject faults. ``is_outside`` says who sends the in-process
-    requests: the user's ``Cluster.client`` (true) or a built-in component (false).
+    """Wraps a Backend to log requests and inject faults. ``is_outside`` is false if the in-process callers
+    are built-in components rather than the user's ``Cluster.client``.
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:

@@ -63,8 +63,9 @@ class FailureTrackingBackend:
         return result
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Maps the description of each failed or webhook-blocked request to the reason. `concerns` selects
-        the requests to include. Failures caused by a store outage are included only if `outages` is true.
+        """Returns {request description: reason} for the requests that failed or are blocked by a webhook.
+
+        `concerns` filters the requests. Set `outages` to include failures caused by a store outage.
         """
         found = {}
         if webhooks := self._unanswered():

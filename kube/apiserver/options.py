@@ -57,8 +57,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """Returns a pod's images that have neither a simulated behavior nor a local program. If set, the server
-    warns about Helm test pods with such images, which would pass on a simulated node without running.
+    """A function that returns the images of a pod for which a simulated node runs nothing. It is used to warn
+    about Helm tests that would pass without running.
     """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""

@@ -61,8 +61,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _CSR_BACKDATE: Final = timedelta(minutes=5)
 _SHORT_LIFETIME_THRESHOLD: Final = timedelta(hours=8)
-"""Certificates issued for a CSR are backdated, which normally moves their expiry earlier too. As in upstream,
-a certificate with a lifetime below this threshold keeps its full lifetime.
+"""As in upstream, a certificate that lives at least this long expires ``_CSR_BACKDATE`` earlier, to make up
+for its backdated start.
 """
 
 _KEY_USAGE_FLAGS: Final = (
@@ -284,8 +284,8 @@ def _sign_certificate(
 ) -> x509.Certificate:
     """Sets the certificate's validity period and signs it.
 
-    `cryptography` accepts only the first ``datetime`` class that it saw. That may be a subclass from a test
-    that froze the time, so this function tries ``datetime`` and each of its subclasses.
+    If a test has frozen the time, `cryptography` may accept only that test's ``datetime`` subclass. So this
+    function tries ``datetime`` and each subclass.
     """
     deterministic = True if HAS_DETERMINISTIC_ECDSA and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())

@@ -14,8 +14,8 @@ IN_PROCESS_AGENT: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
 _MULTIPLE_NAMESPACES: Final = ""
 _STREAMING_SUBRESOURCES: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""These subresources need both `get` and `create` permission, because a client may connect by WebSocket (GET)
-or SPDY (POST). Since Kubernetes 1.35, even WebSocket alone needs both.
+"""These subresources need both `get` (for WebSocket) and `create` (for SPDY, and since Kubernetes 1.35 also
+for WebSocket).
 """
 
 
@@ -140,11 +140,11 @@ class RequestLog:
         return [each for each in self.select(user=user, agent=agent) if each.is_write]
 
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:
-        """Returns YAML for the minimal roles that allow the requests of this user and agent. Permissions used
-        in only one namespace go into a Role, and the rest into a ClusterRole. Requests that were already
-        dropped from the log count too.
+        """Returns YAML for the minimal roles that allow all requests of this user and agent, even those no
+        longer in the log. Permissions used in only one namespace go into a Role, and the rest into a
+        ClusterRole.
 
-        Requests from ``Cluster.client`` are only included if no other client matches. Raises ValueError if no
+        Requests from ``Cluster.client`` count only if no other client matches. Raises ValueError if no
         request matches.
         """
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import

@@ -1,7 +1,7 @@
 """The API server's post-start hooks. As in upstream, each hook has a health check with the same name.
 
-A stored object, such as an admission policy, can make a hook fail. Users need a running server to delete that
-object. The server therefore becomes ready anyway, and retries the hook in the background.
+If a hook keeps failing, the server becomes ready anyway and retries it in the background. This lets users
+delete the cause, such as a bad admission policy.
 """
 
 import asyncio
@@ -76,8 +76,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps a hook to the other upstream hooks that it replaces. Each replaced name gets a health check too,
-because monitoring tools query checks by name.
+"""Maps a hook to the upstream hooks whose work it also does. Their names get health checks too, because
+monitoring tools expect them.
 """
 
 
@@ -139,8 +139,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` and returns whether it succeeded. ``refusals`` is the number of failures after
-        which it gives up. Failures during a store outage don't count.
+        """Retries ``work`` until it succeeds (True) or has failed ``refusals`` times (False). Failures during
+        a store outage don't count.
         """
         attempt = 0
         while True:

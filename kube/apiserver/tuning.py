@@ -15,8 +15,8 @@ class Tuning(Struct, frozen=True, kw_only=True):
     enable_priority_and_fairness: bool = True
     """Whether API Priority and Fairness limits concurrent requests."""
     max_requests_inflight: int = 400
-    """The limit on concurrent read requests, or 0 for no limit. With priority and fairness, this plus
-    ``max_mutating_requests_inflight`` is the number of seats.
+    """The limit on concurrent read requests, or 0 for no limit. API Priority and Fairness uses the sum of the
+    read and write limits instead.
     """
     max_mutating_requests_inflight: int = 200
     """The limit on concurrent write requests, which works like ``max_requests_inflight``."""

@@ -28,8 +28,11 @@ GCE prices.
 
 
 class ScaleUpOption(Struct, frozen=True):
-    """A way to make room for ``pods`` by adding nodes to ``group``. ``zones`` has the zone of each new node.
-    ``capacity`` is the new nodes' total CPU and memory, and ``requested`` is how much of it pods request.
+    """A way to make room for ``pods`` by adding nodes to ``group``.
+
+    - ``zones``: the zone of each new node.
+    - ``requested``: the CPU and memory requested on the new nodes.
+    - ``capacity``: their total CPU and memory.
     """
 
     group: NodeGroup
@@ -74,8 +77,8 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
 async def estimate_scale_up(
     snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]
 ) -> ScaleUpOption:
-    """Bin-packs the pods onto new nodes of the group (first fit decreasing). ``zones`` counts its existing
-    nodes per zone.
+    """Bin-packs the pods onto new nodes of the group, largest pod first. ``zones`` holds the group's current
+    node count per zone.
     """
     assert group.max is not None
     limit = min(group.max - zones.total(), MAX_NODES_PER_SCALE_UP)

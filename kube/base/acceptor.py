@@ -16,8 +16,8 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""A minimal sleep before closing, during which the event loop handles its pending socket events. Without it,
-asyncio reports an error if a connection arrives just as ``sock_accept`` is cancelled.
+"""A sleep that lets the event loop handle pending socket events before closing. Otherwise asyncio reports an
+error if a client connects just then.
 """
 
 PLAIN_CONNECT_ITERATIONS: Final = 4

@@ -8,8 +8,8 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""Items that are added to a queue of at most this length don't count towards the byte limit. A reader that
-keeps up thus causes no measuring, and a watch's initial events can be of any size.
+"""Items added to a queue of at most this length are not measured. This saves time for fast readers, and
+allows initial watch events of any size.
 """
 
 

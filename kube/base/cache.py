@@ -27,8 +27,8 @@ _ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResult
 
 
 def _get_serialized_field_names(part: object) -> object:
-    """Returns a Struct class's field names, so that they count towards a cache entry's size. Names that come
-    from a CRD can be arbitrarily long.
+    """Returns a Struct class's field names, for estimating a cache entry's size. A CRD's field names can be
+    arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 
@@ -51,12 +51,12 @@ def _estimate_key_bytes(key: object, _: object) -> int:
 
 
 class LruCache(OrderedDict[K, V]):
-    """An LRU cache. Reading an entry does not mark it as recently used. Only setting it or calling
-    ``move_to_end`` does.
+    """An LRU cache of at most ``size`` entries and ``max_bytes`` bytes. The newest entry is always kept.
 
-    The cache holds at most ``size`` entries and ``max_bytes`` bytes, but always keeps the newest entry.
-    ``weigh(key, value)`` estimates an entry's bytes, by default from the key alone. The estimate must not
-    change when a key's value is replaced. Remove entries only with ``del`` or ``clear``.
+    - Reading does not refresh an entry. Set it again or call ``move_to_end``.
+    - Remove entries only with ``del`` or ``clear``.
+    - ``weigh(key, value)`` estimates an entry's bytes, by default from the key. It must return the same size
+      for every value of a key.
     """
 
     __slots__ = ("_bytes", "_max_bytes", "_size", "_weigh")
@@ -125,11 +125,11 @@ class _MemoCache(LruCache[Any, Any]):
 def memoize(
     size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any], int] | None = None
 ) -> Callable[[F], F]:
-    """Memoizes up to ``size`` results whose arguments total at most ``max_bytes``. Only positional arguments
-    are supported.
+    """A decorator that caches up to ``size`` results and ``max_bytes`` bytes. Only positional arguments are
+    supported.
 
-    ``weigh`` returns the size of a result in bytes. Pass it if results can be much larger than their
-    arguments.
+    By default, only the arguments count towards ``max_bytes``. If results can be large, pass ``weigh``, which
+    returns a result's size.
     """
     weight = (
         _estimate_key_bytes if weigh is None else lambda key, result: estimate_size_bytes(key) + weigh(result)

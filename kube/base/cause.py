@@ -40,8 +40,8 @@ CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
 
 
 MAX_DEPTH: Final = 16
-"""The maximum length of a chain of causes (parent links). A cause that would exceed it gets the chain's root
-as its parent, so that an endless reconcile loop does not keep its whole history in memory.
+"""The maximum length of a chain of ``Cause.parent`` links. Longer chains are cut back to their root, so that
+an endless reconcile loop does not leak memory.
 """
 
 
@@ -125,7 +125,5 @@ class CauseFactory:
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
     def create_root_cause(self, name: str) -> Cause:
-        """Starts a new trace chain: returns a ``Cause`` without a parent, for an external request or a
-        timer.
-        """
+        """Returns a ``Cause`` without a parent, for an external request or a timer."""
         return Cause(f"{self._prefix}{next(self._numbers)}", name)

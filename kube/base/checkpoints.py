@@ -1,8 +1,8 @@
 """Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
 
-One event loop iteration runs every ready task, and there may be thousands, so limiting each task would not
-keep the iteration short. Instead, all tasks that do the same kind of work share one time slice per iteration.
-When the slice is used up, they continue in later iterations in FIFO order.
+All tasks that do the same kind of work share one time slice per event loop iteration. This keeps iterations
+short even with thousands of tasks. When the slice is used up, the remaining tasks wait for later iterations,
+in FIFO order.
 """
 
 import asyncio
@@ -31,12 +31,11 @@ QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 
 
 async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
-    """Yields to other tasks if the work queue has used up its time slice for this event loop iteration.
-    Otherwise returns immediately.
+    """Yields to other tasks if ``queue`` has used up its time slice for this event loop iteration.
 
-    ``queue`` defaults to the one that the task used last. ``cost`` estimates the next unit of work, in
-    microseconds. Both the elapsed time and the sum of these estimates can use up a slice. The estimates are
-    needed because simulated time does not advance during an iteration.
+    - ``cost``: the estimated microseconds of the caller's next work. It counts against the slice, so that
+      slices also end in simulated time.
+    - ``queue``: the kind of work. Defaults to the task's previous value.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -72,13 +71,13 @@ class _EventLoopTimeSlice:
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The task that was woken last. It need not wait in line again until the time slice is used up. None
-        if many tasks are waiting.
+        """The most recently woken task, which may skip the line for the rest of this time slice. None if many
+        tasks are waiting.
         """
 
     def renew(self) -> None:
-        """Starts a new time slice, and wakes about twice as many waiting tasks as ran in the previous slice.
-        If the slice is used up before a woken task runs, that task keeps its place in line.
+        """Starts a new time slice and wakes waiting tasks. It wakes more than will probably fit, and the
+        extra ones keep their place in line.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
             if not woken.done():
@@ -97,9 +96,7 @@ class CheckpointScheduler:
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The current time slice of each work queue. Each event loop iteration renews the slices that have
-        waiting tasks, and drops the others.
-        """
+        """The current time slice of each kind of work."""
         self._context = Context()
 
     def may_continue_without_yielding(self, cost: int, queue: Queue) -> bool:

@@ -54,9 +54,7 @@ class SystemClock:
     now = staticmethod(time.time)
 
     def monotonic(self) -> float:
-        """Returns the running loop's time or, outside a loop, the host's monotonic clock, which the standard
-        loops also use.
-        """
+        """Returns the running loop's time, or ``time.monotonic()`` outside a loop."""
         loop = asyncio._get_running_loop()  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
         return time.monotonic() if loop is None else loop.time()
 
@@ -203,14 +201,12 @@ class LoopClock:
 
 
 class StallTolerantClock:
-    """A `Clock` whose `monotonic` and `sleep` count an event loop stall as at most `limit` seconds.
+    """A `Clock` whose `monotonic` and `sleep` count an event loop stall as at most `limit` seconds. `now` is
+    unaffected.
 
-    The store's ticks, leases and node monitors use it, so that a debugger, a suspended process or a busy host
-    does not trigger elections, expire leases or evict pods. `now` remains the real wall-clock time, because
-    it is written into objects.
+    This keeps a debugger pause or a busy host from triggering elections, expiring leases or evicting pods.
 
-    To detect stalls, a timer fires every `limit / 2` seconds. If it fires late, the loop was blocked. `stop`
-    cancels the timer and freezes the clock. A `LoopClock` needs no timer, because virtual time can't stall.
+    A stall is detected when a periodic timer fires late. `stop` cancels that timer and freezes the clock.
     """
 
     __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
@@ -233,8 +229,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # Read the event loop's time, because these two clocks need a system call per reading. When a test
-            # advances the clock, the loop's time does not jump, so `record_jump` adds the difference.
+            # `loop.time` is faster to read than these clocks. It misses the jumps that tests make, which
+            # `record_jump` adds.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()

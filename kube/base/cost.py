@@ -76,8 +76,8 @@ def charge_loop_work_budget(units: int) -> None:
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module without blocking the event loop. On the loop, a first import raises
-    TooSlowForLoopError, which makes ``offload`` rerun the calling computation in a thread.
+    """Imports a large module from a computation run by ``offload``. If the module is not loaded yet, raises
+    TooSlowForLoopError to move the computation to a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

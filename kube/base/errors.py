@@ -4,9 +4,7 @@ from typing import Any
 
 
 class PicklableError(Exception):
-    """An exception with a custom constructor that can still be pickled and copied, as a process pool
-    requires. Python's default would call the constructor with ``args``, which may not match its parameters.
-    """
+    """An exception that can be pickled and copied even if its constructor's parameters do not match ``args``."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _unpickle_error, (type(self), self.args), vars(self)

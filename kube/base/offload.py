@@ -26,8 +26,8 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
-"""An API request skips the checkpoint after a computation that cost at most this much. That is safe because
-API Priority and Fairness already limits the requests per event loop iteration.
+"""An API request does not yield to other tasks after a computation this cheap. API Priority and Fairness
+already limits the requests per event loop iteration.
 """
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would

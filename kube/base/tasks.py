@@ -63,10 +63,11 @@ class TaskOwner:
         return tuple(task.get_name() for task in self._tasks)
 
     async def aclose(self) -> None:
-        """Cancels all tasks, newest first, and waits for them to finish. No task can be started afterwards.
+        """Cancels all tasks except the caller, newest first, and waits for them. No task can be started
+        afterwards.
 
-        If a task ignores its cancellation, this waits until it is cancelled itself. The calling task is never
-        cancelled. Exceptions from the tasks go to `on_error` as usual.
+        A task that ignores cancellation blocks this call. Exceptions from the tasks go to `on_error` as
+        usual.
         """
         self.closed = True
         current = asyncio.current_task()
@@ -138,9 +139,8 @@ async def loop_lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
 
 
 class _LoopLagTolerantTimer:
-    """Calls a function once both a delay and several loop iterations have passed. With thousands of ready
-    tasks, one iteration can take so long that a plain timer would expire before the awaited task has had a
-    chance to run.
+    """Calls a function once both a delay and several loop iterations have passed. A single slow iteration
+    therefore cannot cause a timeout.
     """
 
     __slots__ = ("_call", "_left", "_step", "_timer")

@@ -109,9 +109,7 @@ class TimerScheduler:
         self._sleeper = None
 
     def _fire_due_timers(self, now: float, fence: int) -> None:
-        """Runs the due timers whose sequence number is below `fence`. Timers that these callbacks add
-        therefore wait for the next call.
-        """
+        """Runs the due timers whose sequence number is below `fence`, which excludes timers added during this call."""
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)
             call, timer.call = timer.call, None

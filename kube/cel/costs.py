@@ -247,8 +247,8 @@ def _child_type(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # A field that is named after a reserved word has two names, such as `namespace` and `__namespace__`.
-    # Return None for the unescaped name, so that only the escaped one has a size limit.
+    # A field named after a reserved word has a size limit only under its escaped name: `__namespace__`, not
+    # `namespace`.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -11,10 +11,12 @@ from kube.cel.types import Kind, Type
 class Overload:
     """One signature of a function.
 
-    The implementation takes CEL values and returns a CEL value, or raises EvaluationError. The first argument
-    of a member function is its receiver. CEL values are Python's bool, int, float, str, bytes, None, list and
-    dict, plus `values.Uint`, `values.Timestamp`, `values.Duration`, `values.Optional` and `types.Type`. A
-    value of an opaque type is an object with a `cel_type` attribute and its own `__eq__`.
+    The implementation takes CEL values, receiver first, and returns a CEL value or raises EvaluationError. A
+    CEL value is one of:
+
+    - a bool, int, float, str, bytes, None, list or dict
+    - a `Uint`, `Timestamp`, `Duration`, `Optional` or `Type`
+    - an opaque object with a `cel_type` attribute and its own `__eq__`
     """
 
     name: str

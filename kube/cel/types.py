@@ -43,11 +43,12 @@ class Field(NamedTuple):
 
 
 class Type:
-    """A type. Two types are equal if their kinds, names and parameters are.
+    """A CEL type. Types are compared by kind, name and parameters.
 
-    Types derived from a schema have extra fields. ``convert`` turns a JSON value into a CEL value, such as a
-    string into a timestamp. ``max_elements`` (the maximum length) and ``min_size`` (the minimum JSON size in
-    bytes) are used for cost estimation.
+    Types derived from a schema also have:
+
+    - ``convert``: turns a JSON value into a CEL value, such as a string into a timestamp.
+    - ``max_elements``, ``min_size``: the maximum length and the minimum JSON bytes, for cost estimation.
     """
 
     __slots__ = ("convert", "fields", "kind", "max_elements", "min_size", "name", "parameters")

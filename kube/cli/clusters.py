@@ -71,8 +71,8 @@ class NamedCluster:
         """Keeps other processes from testing or reserving the cluster name during the block. Raises
         CommandError.
 
-        ``is_running`` briefly takes the name's lock file to see whether it is free. A cluster that started at
-        that moment would wrongly conclude that the name is in use.
+        Testing a name briefly locks it. Without this guard, a starting cluster could mistake that for a name
+        in use.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_LOCK_TIMEOUT_SECONDS * 100)):

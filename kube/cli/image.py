@@ -131,9 +131,9 @@ def import_(file: Path, name: str, folder: Path) -> None:
 
 @contextmanager
 def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
-    """Yields the file, or a temporary copy if the input is a pipe. Reading an archive requires seeking,
-    because its index is at the end. The copy goes in ``folder``, since /tmp may be in memory. Raises
-    CommandError.
+    """Yields a seekable archive: the file itself, or a temporary copy of a pipe. Raises CommandError.
+
+    The copy goes in ``folder``, because /tmp may be in memory.
     """
     if str(file) != "-" and file.is_file():
         yield file

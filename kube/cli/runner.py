@@ -20,19 +20,17 @@ T = TypeVar("T")
 
 
 def exit_on_ctrl_c() -> None:
-    """Makes Ctrl-C kill the process immediately, until ``install_stop_handlers`` is called. Nothing needs
-    cleanup before then.
+    """Makes Ctrl-C kill the process until ``install_stop_handlers`` is called. Does nothing on Windows.
 
-    The default KeyboardInterrupt could be lost, because Python ignores exceptions in import system callbacks.
-    This function has no effect on Windows.
+    A KeyboardInterrupt is not reliable at startup, because Python can swallow it during an import.
     """
     if sys.platform != "win32":
         signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 def install_stop_handlers(stop: Callable[[], object]) -> None:
-    """Arranges for ``stop`` to be called on SIGINT or SIGTERM. It is also called when stdout is a pipe whose
-    reader exits, as in ``kube up | head -1``. Does nothing on Windows.
+    """Calls ``stop`` on SIGINT, on SIGTERM, or when a stdout pipe is closed (``kube up | head -1``). Does
+    nothing on Windows.
     """
     if sys.platform != "win32":
         loop = asyncio.get_running_loop()
@@ -72,10 +70,10 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 async def run_until_stopped(
     stopped: asyncio.Event, work: Coroutine[Any, Any, object], *beside: Coroutine[Any, Any, None]
 ) -> bool:
-    """Runs ``work`` until it finishes or ``stopped`` is set, and returns whether it finished. The ``beside``
-    coroutines run in the background meanwhile.
+    """Runs ``work`` until it finishes (True) or ``stopped`` is set (False). The ``beside`` coroutines run
+    alongside it.
 
-    Exceptions from ``work`` propagate, except that a permanent actor failure becomes a CommandError.
+    A permanent actor failure is raised as CommandError. Other exceptions propagate.
     """
     working = asyncio.ensure_future(work)  # noqa: TID251  # awaited below
     waiting = asyncio.ensure_future(stopped.wait())  # noqa: TID251  # cancelled below

@@ -30,8 +30,8 @@ def find_kubeconfig(given: Path | None) -> Path | None:
 def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
     """Returns the kubeconfig path of a ``kube up`` cluster. The file may not exist. Raises CommandError.
 
-    $KUBECONFIG is ignored if it selects any other cluster. It often points to production, and the callers
-    create or print credentials.
+    For safety, $KUBECONFIG is used only if it selects a ``kube up`` cluster. Callers must not create or print
+    credentials for production.
     """
     if given is not None:
         return given.expanduser()
@@ -52,8 +52,8 @@ def _default_running_cluster_name() -> str:
 
 
 def _kubeconfig_from_environment() -> Path | None:
-    """Returns the kubeconfig file that ``kube up`` wrote for the cluster that $KUBECONFIG selects. Returns
-    None if $KUBECONFIG selects no ``kube up`` cluster.
+    """If $KUBECONFIG selects a ``kube up`` cluster, returns that cluster's own kubeconfig file. Otherwise
+    returns None.
     """
     if not os.environ.get("KUBECONFIG"):
         return None
@@ -67,8 +67,7 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # ``kube list`` omits clusters that have no name. Recognize such a cluster by its kubeconfig's context
-    # name.
+    # An unnamed cluster is not in ``kube list``, so recognize it by its context name.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

@@ -27,10 +27,9 @@ class CustomResourceTracker:
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
-        """Applies a CRD change, and returns (resource that is no longer served, resource that is newly
-        served). Either may be None.
+        """Applies a CRD change, and returns (removed resource, added resource). Either may be None.
 
-        A kind with several versions is represented by one of them.
+        Only one API version of the kind is returned.
         """
         crd = new or old
         assert crd is not None

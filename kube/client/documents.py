@@ -109,8 +109,9 @@ def _split_at_separators(text: str) -> Iterator[tuple[int, int]]:
 def _scan_json_values(
     text: str, start: int, end: int
 ) -> tuple[list[tuple[int, int]], json.JSONDecodeError | None]:
-    """Scans consecutive JSON values between ``start`` and ``end``. Returns their spans and the parse error,
-    if any. The first value must be an object. The error's position is relative to ``start``.
+    """Returns the spans of the consecutive JSON values in ``text[start:end]``, and the parse error, if any.
+
+    The first value must be an object. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
     # Parse a slice, because creating a JSONDecodeError scans all text before the error to count its lines.

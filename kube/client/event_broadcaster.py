@@ -42,8 +42,8 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Writing becomes concurrent after this many writes in a row during which no new event arrived. Until then,
-events are written one at a time, as in client-go, so that they don't slow down pod starts.
+"""Events are written one at a time, so that they don't slow down pod starts. After this many writes without a
+new event, the backlog is written concurrently.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -75,14 +75,13 @@ class _PendingWrite(Struct, eq=False, gc=False):
     event: Event
     is_new: bool
     tries: int = 0
-    """The number of failed attempts since the node that reported the event lost its connection to the API server."""
+    """The number of attempts that failed because the API server was unreachable."""
 
 
 class EventBroadcaster:
-    """Writes the events of one process and identity. Each component gets its recorder from ``recorder``.
+    """Writes Kubernetes Events in the background. Components record them through ``recorder()``.
 
-    Recording an event allocates only one object. ``dropped`` counts the events that overflowed the queue,
-    were rejected, or could not be written in 12 attempts.
+    ``dropped`` counts the events that overflowed the queue, were rejected, or failed 12 attempts.
     """
 
     def __init__(
@@ -115,8 +114,8 @@ class EventBroadcaster:
         concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writer tasks that are yielding to other tasks. If all writers are yielding, a lack of
-        progress is not treated as a stall.
+        """The number of writers that are waiting for the event loop rather than the server. They do not count
+        as stalled.
         """
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
@@ -148,11 +147,11 @@ class EventBroadcaster:
         client: TypedClient | None = None,
         actions: Mapping[str, str] | None = None,
     ) -> "SourceEventRecorder":
-        """Returns a recorder for a component. Per-node components set ``host``. If ``client`` is given, it is
-        used to write that host's events.
+        """Returns a recorder for a component.
 
-        ``actions`` maps each event reason to an action. If it is given, events use the events.k8s.io/v1
-        format.
+        - ``host``: the node of a per-node component.
+        - ``client``: writes that node's events, if given.
+        - ``actions``: maps reasons to actions, and selects the events.k8s.io/v1 format.
         """
         if client is not None:
             self._clients[host] = client
@@ -165,8 +164,7 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # Reset the counter, which keeps writes sequential while events keep arriving. Skip that if the queue
-        # is half full, because it could overflow.
+        # Keep writes sequential while events arrive, unless the queue is already half full.
         if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
@@ -215,7 +213,8 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    # Let other tasks run. Using the "pods" queue makes event writes wait behind work on pods.
+                    # Let other tasks run. Event writes share their time slice with work on pods, and wait
+                    # behind it.
                     await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
@@ -309,8 +308,8 @@ class EventBroadcaster:
             try:
                 await self._send_event_write(write)
             except ConnectionFailedError as error:
-                # Unless the connection was refused, the event may have been created, so the retry must patch
-                # it.
+                # The event may have been created anyway, so retry as a patch, unless the connection was
+                # refused.
                 write.is_new = write.is_new and error.refused
                 raise
             except ApiError as error:

@@ -1,12 +1,12 @@
-"""Builds events, and aggregates or drops repeated events, without any I/O.
+"""Builds events, and aggregates or drops repeated events, without any I/O. Modelled on client-go's
+``tools/record``.
 
-Modelled on client-go's ``tools/record`` (``event.go``, ``events_cache.go``). Identical events are counted in
-one object. Events with the same reason but different messages are aggregated starting with the tenth. A
-source may write a burst of 25 events about one object, and then one every five minutes.
-``kube.client.event_broadcaster`` writes the result.
+- Identical events are counted in one object.
+- Events that differ only in their message are aggregated, starting with the tenth.
+- A source may write 25 events about one object, and then one every five minutes.
 
-Events with an action use the events.k8s.io/v1 format (``tools/events``), like kube-scheduler's events. They
-have an eventTime instead of first and last timestamps, count repeats in a series, and are never aggregated.
+Events with an action use the events.k8s.io/v1 format (``tools/events``). They count repeats in a series and
+are never aggregated.
 """
 
 from hashlib import sha256

@@ -43,9 +43,7 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "label_selector": identity_converter,
     "patch": identity_converter,
 }
-"""Maps ``Client`` argument names to conversion functions. For these arguments, a value of the wrong type is
-converted or passed on instead of being rejected.
-"""
+"""Maps ``Client`` argument names to the function that converts a value of the wrong type."""
 
 
 def explain_invalid_object(obj: Any, kind: type) -> ApiError | None:

@@ -105,9 +105,10 @@ def _normalize_field_validation(field_validation: str) -> str:
 class TypedClient:
     """A client for one identity. All methods raise ApiError with the server's Status.
 
-    A kind can be given as a Struct type (``Pod``), which gives typed results, as a kubectl name, or as
-    (group, version, plural). The namespace comes from the ``namespace`` argument, then from the object, and
-    then from the client. ``list`` without a namespace covers all namespaces.
+    A kind is a Struct type such as ``Pod``, a kubectl name, or (group, version, plural). Only a Struct type
+    gives typed results.
+
+    ``namespace`` defaults to the object's namespace, then the client's. ``list`` defaults to all namespaces.
     """
 
     def __init__(
@@ -277,11 +278,13 @@ class TypedClient:
         field_validation: str = "",
         force: bool = False,
     ) -> T:
-        """Patches an object. By default, a list is sent as a JSON patch. Anything else is sent as a strategic
-        merge patch, as in kubectl, or as a merge patch for a custom resource.
+        """Patches an object. The default patch type is:
 
-        The type ``apply`` performs a server-side apply, which needs a ``field_manager``. With ``force``, it
-        takes over conflicting fields from other managers instead of failing.
+        - a JSON patch if ``patch`` is a list
+        - otherwise a strategic merge patch, or a merge patch for a custom resource
+
+        ``type="apply"`` is a server-side apply and needs a ``field_manager``. Add ``force`` to take over
+        conflicting fields.
         """
         options = build_request_options(
             dry_run=dry_run,

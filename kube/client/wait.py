@@ -140,8 +140,9 @@ async def watch_until_predicate_holds(
     names: Iterable[tuple[str, str]],
     holds: Callable[[Any], bool] = lambda _: True,
 ) -> None:
-    """Waits until the predicate ``holds`` has been true at least once for each (namespace, name) in
-    ``names``. Raises ApiError. Errors are retried only after the server has accepted the first watch.
+    """Waits until each (namespace, name) in ``names`` has satisfied the predicate ``holds`` at least once.
+
+    Raises ApiError. The first watch request is not retried.
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))

@@ -20,16 +20,18 @@ DEFAULT_BUFFER: Final = 1024
 
 
 class Watch(Generic[T]):
-    """The events of one ``Client.watch`` call, in order. Read them with ``async for``, inside ``async with``
-    to close the stream afterwards.
+    """The events of one ``Client.watch`` call, in order. Read them with ``async for``. ``resource_version``
+    is the version of the last event read.
 
-    In ``async with client.watch(Pod) as events``, the stream is closed at the end of the block. Without
-    ``async with``, the stream starts when the first event is awaited, and runs until ``aclose``, the server's
-    timeout or the client's shutdown.
+    Use ``async with`` to open and close the stream. Otherwise it opens on the first read, and ``aclose``
+    closes it.
 
-    Iteration stops when the server times the stream out. If the stream breaks, it raises ApiError (410 if the
-    version was compacted). If the reader falls behind by about ``buffer`` events or 32 MiB, it gets the
-    buffered events and then WatchFellBehindError. ``resource_version`` is the version of the last event read.
+    Iteration ends:
+
+    - normally, when the watch times out or the client shuts down
+    - with ApiError if the stream breaks (410 if the version was compacted)
+    - with WatchFellBehindError, after the buffered events, if the reader falls behind by about ``buffer``
+      events or 32 MiB
     """
 
     def __init__(
@@ -39,9 +41,7 @@ class Watch(Generic[T]):
         buffer: int = DEFAULT_BUFFER,
         resource_version: str = "",
     ) -> None:
-        """If the kind must be looked up through API discovery first, ``request`` is an async function that
-        does so and returns the request.
-        """
+        """``request`` may be an async function that returns the request, for kinds that need API discovery first."""
         if buffer < 1:
             raise ValueError(f"the buffer must hold at least one event, not {buffer}")
         self.resource_version = (

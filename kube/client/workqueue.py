@@ -1,9 +1,9 @@
-"""The work queue of keys to reconcile, with rate-limited retries.
+"""The work queue of keys to reconcile, with rate-limited retries. Modelled on client-go's util/workqueue.
 
-Modelled on client-go's util/workqueue. A key that is added several times is handed out once. A key that is
-added while it is being processed is queued after `done`. The queue never sleeps or blocks: `get` returns None
-if no key is ready, and `seconds_until_ready` returns the time until one is. The workers and the timer are in
-`kube.actors.controller`.
+A key that is added several times is handed out once. A key that is added while it is being processed is
+queued after `done`.
+
+The queue never blocks. The workers and the timer are in `kube.actors.controller`.
 """
 
 import heapq
@@ -19,9 +19,8 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _TIMER_TOLERANCE_SECONDS: Final = 1e-6
-"""A delayed item counts as due this many seconds early, because rounding can make its timer fire too soon.
-Without this tolerance, the timer would be restarted forever on a simulated clock. Shorter delays are raised
-to twice this value.
+"""A delayed item counts as due this many seconds early. Otherwise a rounding error could restart its timer
+forever on a simulated clock.
 """
 
 

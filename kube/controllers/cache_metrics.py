@@ -84,8 +84,8 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. ``state`` selects which ones: actual_state_of_world counts
-    the attached ones, and desired_state_of_world those that are not being deleted.
+    """Counts VolumeAttachments per volume plugin. The actual state counts attached volumes, and the desired
+    state counts attachments that are not being deleted.
     """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"

@@ -164,9 +164,7 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Splits ``most`` into shares in proportion to ``sizes``. Each share is rounded up, and the last shares
-    get only what is left.
-    """
+    """Splits the total ``most`` in proportion to ``sizes``. Shares are rounded up, so the last ones may get less."""
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:
@@ -231,8 +229,8 @@ class EndpointController:
         )
 
     def _queue_keys_for_endpoints_change(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Enqueues managed Endpoints after any change that this controller did not make. That includes the
-        Endpoints found at startup, so those of deleted Services are cleaned up.
+        """Enqueues managed Endpoints that another writer has changed. At startup, all managed Endpoints are
+        enqueued, to clean up after deleted Services.
         """
         (key,) = own_key(old, new)
         if new is None:

@@ -190,8 +190,8 @@ class EndpointSliceMirroringController:
     async def _write_slices(
         self, endpoints: Endpoints, wanted: MirroredEndpoints, held: Sequence[EndpointSlice]
     ) -> None:
-        """Writes the wanted EndpointSlices. Existing slices with matching ports are updated first. Other
-        slices are reused only if their address type matches, because that field is immutable.
+        """Writes the wanted EndpointSlices. Reuses existing slices of the same address type (an immutable
+        field), preferring slices with the same ports.
         """
         surplus = list(held)
         missing: list[tuple[Key, EndpointSlice]] = []

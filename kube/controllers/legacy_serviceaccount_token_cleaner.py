@@ -43,11 +43,10 @@ Step = Literal["keep", "mark", "delete"]
 def choose_cleanup_action(
     secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod], oldest: float
 ) -> Step:
-    """Decides whether to keep a token, mark it as invalid or delete it. A token that was created or used
-    since ``oldest`` (seconds since the epoch) is kept.
+    """Decides whether to keep a token, mark it as invalid or delete it.
 
-    Tokens that users created are always kept. They are recognized by not being in their ServiceAccount's
-    ``secrets`` list.
+    A token is kept if it was created or used since the Unix time ``oldest``. A user-created token (one that
+    its ServiceAccount does not list) is always kept.
     """
     meta, oldest_day = secret.metadata, format_date(oldest)
     created = meta.creation_timestamp

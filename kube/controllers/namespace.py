@@ -32,8 +32,8 @@ PODS: Final = ("", "pods")
 FINALIZER_ESTIMATE_SECONDS: Final = 15
 """The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
 FIRST_RETRY_SECONDS: Final = 0.25
-"""The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
-retry, up to about half of the estimated time until the namespace is empty.
+"""The first retry delay for a namespace that is not empty yet. The delay doubles with each retry, up to about
+half of the estimated deletion time.
 """
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
@@ -83,7 +83,7 @@ NO_REMAINING_CONTENT: Final = RemainingContent()
 
 
 def find_failing_conditions(remains: RemainingContent) -> dict[str, tuple[str, str]]:
-    """Returns the reason and message of each condition that should be True."""
+    """Returns the (reason, message) of each problem that blocks the namespace's deletion, by condition type."""
     found = {}
     if remains.unknown:
         each = sorted(f"{name}: stale GroupVersion discovery: {name}" for name in remains.unknown)

@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. ``_first`` and ``_open`` are the start index and the
-        length of the range of subnets that is allocated first.
+        """``size`` is the total number of subnets. Allocation prefers the ``_open`` subnets that start at
+        index ``_first``.
         """
         self._first = 0
         if not cluster_cidr:
@@ -147,8 +147,8 @@ class NodeIpamController:
         return (Watch(Node, self._track_node_cidrs),)
 
     def _track_node_cidrs(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Updates the set of used pod CIDRs when a node changes. It is also called for every existing node
-        before the first reconcile, so their CIDRs are never allocated again.
+        """Updates the set of used pod CIDRs when a node changes. At startup, this runs for every node before
+        any CIDR is allocated.
         """
         if new is None:
             if old is not None:

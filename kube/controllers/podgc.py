@@ -38,7 +38,9 @@ ORPHANED: Final[Mapping[str, str]] = {
 
 
 class PodGCConfig(Struct, frozen=True, kw_only=True):
-    """Periods are in seconds. Up to ``terminated_threshold`` terminated pods are kept, or all of them if it is 0."""
+    """The pod garbage collector's settings, with periods in seconds. ``terminated_threshold`` is the number
+    of terminated pods to keep (0 keeps all).
+    """
 
     check_period: float = 20.0
     quarantine: float = 40.0

@@ -178,8 +178,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(resource)
-        # The usage of a ResourceClaim that was generated for a pod's extended resources depends on that pod's
-        # usage. The pod is not known here, so schedule a full recount of the quota.
+        # This ResourceClaim was generated for a pod, so its usage depends on the pod's usage. The pod is not
+        # available here, so schedule a full recount.
         if extended.resources and extended_resource_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -264,8 +264,8 @@ class ResourceQuotaController:
     def _with_claim_owner_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """Returns ``extended`` with the usage of the ResourceClaim's pod added, if the ResourceClaim was
-        generated for that pod's extended resources. Otherwise, returns ``extended`` unchanged.
+        """If the ResourceClaim was generated for a pod's extended resources, returns ``extended`` with that
+        pod's usage added. Otherwise returns ``extended`` unchanged.
         """
         name = extended_resource_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

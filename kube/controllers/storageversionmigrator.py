@@ -218,8 +218,8 @@ class StorageVersionMigratorController:
     async def _update_crd_status(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
-        """Records the migration's state in the CRD's status. After a successful migration, storedVersions is
-        set to just the storage version. That step is skipped if the CRD changed during the migration.
+        """Records the migration's state in the CRD's status. On success, also reduces storedVersions to the
+        storage version, unless the CRD changed during the migration.
         """
         of = migration.spec.resource
         try:

@@ -18,8 +18,8 @@ does not change the TTL.
 
 
 def select_ttl_boundary_index(step: int, nodes: int) -> int:
-    """Returns the index of the ``_STEPS`` entry for a cluster with ``nodes`` nodes. Where entries overlap,
-    picks the one closest to ``step``, the index currently in use.
+    """Returns the index of the ``_STEPS`` range that contains the node count. If two ranges do, picks the one
+    closer to the current index, ``step``.
     """
     while nodes > _STEPS[step][1]:
         step += 1

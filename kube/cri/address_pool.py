@@ -36,8 +36,8 @@ class AddressPool:
         return self._size > 0
 
     def mark_allocated(self, addresses: Collection[str]) -> None:
-        """Marks addresses from before this process started as in use. Pass the most recently allocated
-        address last, because allocation continues from there.
+        """Marks addresses that an earlier process allocated as in use. Pass the newest address last, because
+        allocation continues from there.
         """
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:

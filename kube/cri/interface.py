@@ -1,10 +1,11 @@
-"""The interfaces of a container runtime and an image store.
+"""The interfaces of a container runtime and an image store, following CRI v1 (k8s.io/cri-api).
 
-Follows the Container Runtime Interface v1 (k8s.io/cri-api, ``RuntimeService`` and ``ImageService``). Linux
-options are in ``kube.cri.linux``, statistics in ``kube.cri.stats``, and exec, attach and port-forward in
-``kube.cri.streaming``. Single-field messages are flattened, so a container's ``metadata.name`` is just
-``name``. Times are wall-clock seconds since the epoch, and 0 means "not yet". Any method may make a network
-call, and methods raise only RuntimeServiceError.
+- Single-field messages are flattened, so ``metadata.name`` is just ``name``.
+- Times are Unix seconds, and 0 means "not yet".
+- Any method may make a network call, and raises only RuntimeServiceError.
+
+Linux options are in ``kube.cri.linux``, statistics in ``kube.cri.stats``, and exec, attach and port-forward
+in ``kube.cri.streaming``.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -84,14 +85,13 @@ class PortMapping(msgspec.Struct, frozen=True):
 
 
 class PodSandboxConfig(msgspec.Struct, frozen=True):
-    """The configuration of a pod sandbox. ``annotations`` come from the pod. ``attempt`` numbers a pod's
-    sandboxes, starting at 0.
+    """The configuration of a pod sandbox.
 
-    The runtime writes container logs to ``log_directory``, or stores them itself if that is empty. If
-    ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
-
-    ``container_names`` is not part of CRI. The simulated runtime uses it to validate annotations that name a
-    container. It is empty for a pod without annotations.
+    - ``attempt`` numbers a pod's sandboxes from 0.
+    - If ``log_directory`` is empty, the runtime stores container logs itself.
+    - If ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
+    - ``container_names`` (not in CRI) lets the simulated runtime validate the pod's ``annotations``. It is
+      empty if there are none.
     """
 
     name: str

@@ -60,9 +60,8 @@ if mountpoint -q /sys/fs/cgroup/unified; then
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""A script that hides /sys/fs/cgroup/unified under a tmpfs. Some cgroup v1 hosts mount an empty cgroup v2
-hierarchy there, which keeps crun from starting containers. Files that containerd writes there also end up in
-the tmpfs.
+"""A script that hides /sys/fs/cgroup/unified under a tmpfs. Some cgroup v1 hosts have an empty cgroup v2
+hierarchy there, which keeps crun from starting containers.
 """
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
@@ -87,15 +86,14 @@ class NodeCommandError(RuntimeServiceError):
 
 
 class NodeLinuxNamespaces:
-    """The Linux namespaces of one node, also called its machine. ``folder`` is the node's private directory.
-    If a machine is still running in that directory, it is reused.
+    """The Linux namespaces of one node (its "machine"). A machine that is still running in the node's
+    directory ``folder`` is reused.
 
-    If ``lasting`` is true, containers keep running after this process exits, until a later process calls
-    ``close``. Otherwise the machine stops when this process exits or is killed.
+    The machine stops when this process exits. With ``lasting``, it runs until a later process calls
+    ``close``.
 
-    Without root, each node runs in a user namespace. Nodes on the same network must share one, because
-    network devices can't move between user namespaces. To share another node's user namespace, pass that node
-    as ``within``.
+    Without root, nodes on one network must share a user namespace, because network devices can't move between
+    user namespaces. Pass another node as ``within`` to join its user namespace.
     """
 
     def __init__(
@@ -215,9 +213,8 @@ class NodeLinuxNamespaces:
         return Path(f"/proc/{self.pid}/root")
 
     def to_host_path(self, inside: Path | str) -> Path:
-        """Translates an absolute path inside the node to a path that this process can open. The result is
-        valid only while the node's init process runs, because it contains that PID. Raises OSError if the
-        node has stopped.
+        """Translates an absolute path inside the node to a path that this process can open while the node
+        runs. Raises OSError if the node has stopped.
         """
         if not self.is_running:
             raise OSError(errno.ESRCH, MACHINE_STOPPED_MESSAGE)
@@ -318,9 +315,7 @@ class NodeLinuxNamespaces:
         return given
 
     def disconnect_from_init_process(self) -> None:
-        """Closes the connection to the node's init process. If the node was created with ``lasting=True``, it
-        keeps running until a later process stops it.
-        """
+        """Closes the connection to the node's init process. A node created with ``lasting=True`` keeps running."""
         if self._init_connection is not None:
             self._init_connection.close()
             self._init_connection = None

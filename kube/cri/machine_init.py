@@ -1,11 +1,8 @@
 """The init process (PID 1) of a node's Linux namespaces (see ``kube.cri.machine``). It keeps the namespaces
-alive and opens sockets in them for clients.
+alive, and opens sockets in them for the clients of its Unix socket.
 
-Clients connect to this process's Unix socket and receive READY. They can then request an open socket by
-giving its family, type, protocol and network namespace.
-
-The process exits on SIGTERM or SHUTDOWN_MESSAGE. Without the ``lasting`` argument, it also exits when the
-last client disconnects. Before exiting, it kills the node's other processes and removes the cgroups.
+On SIGTERM or SHUTDOWN_MESSAGE, it kills the node's other processes, removes the cgroups and exits. Without
+the ``lasting`` argument, it also does so when the last client disconnects.
 
 Arguments: the node name, the Unix socket path, the node's cgroup, and ``lasting`` or an empty string.
 """

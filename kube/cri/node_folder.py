@@ -14,8 +14,8 @@ _OWNER_PROCESS_FILE: Final = "process"
 
 
 class NodeDirectoryRoot:
-    """The parent directory of the nodes' files. Pass a directory as ``kept`` to keep the files across cluster
-    restarts. By default, they go in a temporary directory that is deleted when the cluster stops.
+    """The parent directory of the nodes' files. ``kept`` is a directory that survives cluster restarts.
+    Without it, a temporary directory is used and deleted when the cluster stops.
     """
 
     def __init__(self, kept: Path | None = None) -> None:

@@ -30,11 +30,11 @@ class _RelayTarget(NamedTuple):
 
 
 class PodPortRelay:
-    """Forwards local ports on 127.0.0.1 to pod ports. Only this process may connect, because the relay has no
+    """Forwards ports on 127.0.0.1 to pod ports. Only this process may connect, because there is no
     authentication.
 
-    A listener is closed by ``forget_pod``, or after ``idle_seconds`` without a request. Established
-    connections stay open.
+    A port stops listening after ``forget_pod``, or if its address is not requested for ``idle_seconds``.
+    Established connections stay open.
     """
 
     def __init__(self, dial: Dial, idle_seconds: float = IDLE_SECONDS) -> None:

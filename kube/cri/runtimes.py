@@ -39,8 +39,8 @@ class RuntimeChoice(NamedTuple):
 
 
 class RuntimeCheckResult(NamedTuple):
-    """The result of testing a container runtime on this host. If the runtime works, ``finding`` names the
-    programs that it uses and may suggest an improvement.
+    """The result of testing a container runtime on this host. On success, ``finding`` lists the programs that
+    the runtime uses, and may include advice.
     """
 
     works: bool

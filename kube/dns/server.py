@@ -61,8 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # Bind TCP first. With port 0, UDP reuses the port number that TCP got, and a UDP port is more likely
-        # to be free.
+        # With port 0, both protocols use the port that the first one gets. Bind TCP first, because that port
+        # is more likely to be free for UDP than the reverse.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

@@ -92,8 +92,8 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     kubelet_version: str = KUBERNETES_GIT_VERSION
     """The kubelet version that the Node reports."""
     described: NodeStatus | None = None
-    """The status of the Node object from which this node was created, if the user supplied one. The kubelet
-    reports its addresses, allocatable amounts and nodeInfo fields instead of the defaults.
+    """The status of the user-supplied Node object, if any. Its addresses, allocatable amounts and nodeInfo
+    override the kubelet's defaults.
     """
     port: int = 0
     """The port of the kubelet's HTTP server. If it is 0, no server is started, and the kubelet can be reached
@@ -168,11 +168,10 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AlwaysHealthyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
-    """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
-    changes. If you pass this configuration in a cluster's ``nodes``, the cluster does not monitor that node's
-    heartbeats.
+    """The configuration of a simulated node that never fails. It sends a heartbeat only when its status
+    changes, and a cluster that has it in ``nodes`` does not monitor it.
 
-    This is a subclass, not a config field, so that files, snapshots and API objects can't turn off heartbeat
+    This is a subclass, not a config field, so that files, snapshots and API objects can't turn off
     monitoring.
     """
 

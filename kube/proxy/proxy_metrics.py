@@ -106,7 +106,7 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        self._triggers.clear()  # the remaining EndpointSlice changes needed no sync
+        self._triggers.clear()  # any EndpointSlice change that is still listed did not need a sync
         for each in self._pending.values():
             each.set(0)
 

@@ -51,8 +51,8 @@ class ServicePort(msgspec.Struct, frozen=True):
 
     @property
     def uses_cluster_endpoints(self) -> bool:
-        """Whether this port needs the endpoints on other nodes. An externally exposed port needs them even
-        with ``externalTrafficPolicy: Local``, because that policy does not apply to clients on this node.
+        """Whether this port needs the endpoints on other nodes. An external port always does, because clients
+        on this node are exempt from ``externalTrafficPolicy: Local``.
         """
         return not self.internal_local or self.is_external
 

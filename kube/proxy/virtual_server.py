@@ -20,8 +20,8 @@ class VirtualServer(msgspec.Struct, frozen=True):
     local: tuple[Address, ...] = ()
     """The endpoints for traffic that has to stay on the node."""
     has_endpoints: bool = False
-    """Whether the Service port has an endpoint on any node. This decides what happens to a connection for
-    which this node has no usable endpoint: it is dropped if true, and rejected if false.
+    """Whether the Service port has an endpoint on any node. If so, a connection that this node can't forward
+    is dropped instead of rejected.
     """
     own_ips: tuple[str, ...] = ()
     """The IP addresses of the selected endpoints that are on this node."""
@@ -67,9 +67,9 @@ def _filter_usable_endpoints(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, .
 def _topology_hint_filter(
     endpoints: Sequence[Endpoint], node_name: str, zone: str
 ) -> Callable[[Endpoint], bool]:
-    """Returns an endpoint filter for topology-aware routing. It uses the EndpointSlices' node hints if
-    possible, and otherwise their zone hints. Hints are usable only if every ready endpoint has them and at
-    least one names this node or its zone.
+    """Returns an endpoint filter for topology-aware routing. Node hints take precedence over zone hints.
+
+    Hints are ignored if a ready endpoint lacks them, or if no hint names this node or its zone.
     """
     ready = [each for each in endpoints if each.is_ready]
     if all(each.nodes for each in ready) and any(node_name in each.nodes for each in ready):

@@ -31,8 +31,8 @@ class BestNodeTracker:
     def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
-        # A node can become a candidate only if it has at least the best score and its score rose. After
-        # ``restrict_to_nodes``, no rise is needed, because an excluded node may have become eligible.
+        # Skip a node whose score is below the best or did not rise. After ``restrict_to_nodes``, a score that
+        # did not rise still counts, because the node may have become eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:

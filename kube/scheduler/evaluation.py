@@ -1,8 +1,7 @@
-"""Caches the filter and score results of all nodes, for pods with the same scheduling requirements.
+"""Caches every node's filter and score results, for pods with the same scheduling requirements.
 
-The results are first computed by running every plugin on all nodes. After that, ``try_apply_cache_changes``
-reruns the plugins only on the nodes that changed. A plugin is rerun on all nodes if it reports that a change
-affects other nodes too.
+The first evaluation runs every plugin on all nodes. Later updates cover only the nodes that changed, unless a
+plugin reports that a change affects other nodes too.
 """
 
 import random
@@ -42,8 +41,8 @@ class NodeFilterScoreResults:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """``only`` holds the indexes, in ascending order, of the nodes that PreFilter selected. ``narrowing``
-        names the plugins that selected them.
+        """If PreFilter restricted the nodes, ``only`` holds their sorted indexes and ``narrowing`` names the
+        plugins responsible.
         """
         self._framework = framework
         self._columns = columns
@@ -123,8 +122,8 @@ class NodeFilterScoreResults:
         return True
 
     def _notify_plugins_of_pod_changes(self, changes: Iterable[Change]) -> bool:
-        """Reports added and removed pods to the plugins that count pods across nodes. Returns whether the
-        changes may also affect other nodes than the ones that the pods are on.
+        """Reports added and removed pods to the plugins that count pods across nodes. Returns True if a
+        change may affect more than the pod's own node.
         """
         reaches_far = False
         for row, pod, sign in changes:
@@ -144,10 +143,8 @@ class NodeFilterScoreResults:
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes. None if scores depend on which other nodes are feasible.
-
-        The tracker saves work: filters that count pods across nodes then need to check only the node that it
-        picks.
+        """Tracks the highest-scoring nodes, so that the cross-node filters need to check only the picked
+        node. None if a node's score depends on which other nodes are feasible.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
@@ -241,11 +238,10 @@ class NodeFilterScoreResults:
     # Evaluating one node
 
     def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
-        """Re-evaluates the node at index ``row``. Returns whether the total scores of all nodes must be
-        recomputed.
+        """Re-evaluates the node at index ``row``. Returns whether all nodes' total scores must be recomputed.
 
-        If ``reaches_far`` is true, the filters that count pods across nodes are skipped, because the caller
-        will rerun them on all nodes.
+        Set ``reaches_far`` to skip the cross-node filters. The caller must then rerun those filters on all
+        nodes.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

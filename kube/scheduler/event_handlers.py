@@ -202,7 +202,7 @@ class EventHandlers:
             self._requeue_pods_blocked_by_pod(pod, now)
 
     def _requeue_pods_blocked_by_pod(self, pod: Pod, now: float) -> None:
-        """Requeues the pods of equal or lower priority. They may fit now that no resources are reserved for ``pod``."""
+        """Requeues the pods that may fit once ``pod`` has lost its nomination: those of equal or lower priority."""
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
         def could_be_blocked_by_pod(other: Pod) -> bool:

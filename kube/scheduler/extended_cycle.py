@@ -38,8 +38,9 @@ class ExtenderSchedulingCycle:
     async def run(
         self, pod: Pod, nominated: str, prepare: Callable[[], None]
     ) -> PlacementResult | RejectionResult:
-        """Schedules a pod with the extenders. ``prepare`` is a callback that adds the nominated pods of equal
-        or higher priority to the cache. Raises ExtenderError.
+        """Schedules a pod with the extenders. Raises ExtenderError.
+
+        ``prepare`` must add to the cache all nominated pods with at least this pod's priority.
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns

@@ -156,7 +156,7 @@ class GangSchedulingCycle:
             tried = self._try_schedule_gang_members(waiting)
             self._nominations.assume_nominations_pod_must_respect(
                 pod
-            )  # the trial run may have removed them from the cache
+            )  # the trial run may have removed the nominated pods from the cache
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -177,8 +177,8 @@ class GangSchedulingCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # the result of a user's plugin is untyped
-        # Preemption failed, so restore the pods' earlier nominations. The failure handler needs them in order
-        # to clear each pod's nominatedNodeName.
+        # Preemption failed. Restore the pods' earlier nominations, so that the failure handler finds them and
+        # clears each nominatedNodeName.
         self._nominate(waiting, held)
         return None
 

@@ -56,9 +56,7 @@ class SchedulingFailureReport(Struct, frozen=True):
     displaced: tuple[Pod, ...] = ()
     """The lower-priority pods that lose their nomination for the nominated node."""
     group: str = ""
-    """The UID of the PodGroup for which the victims are preempted. The victims may then be on several nodes.
-    Empty if the preemption is for a single pod.
-    """
+    """The UID of the preempting PodGroup, or "" if a single pod preempts. A group's victims may be on several nodes."""
     waiting: tuple[str, ...] = ()
     """The UIDs of the group's pods that are waiting for this preemption."""
 

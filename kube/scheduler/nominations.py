@@ -39,9 +39,7 @@ class Nominations:
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """The lowest priority of the nominated pods that are counted in the scheduler cache. None means that
-        all are counted.
-        """
+        """The scheduler cache includes only nominated pods with at least this priority. None means no minimum."""
         self._own = ""
         """The UID of the pod whose own nomination is currently excluded from the cache."""
 
@@ -104,9 +102,10 @@ class Nominations:
             self._assume_nominations_from_priority(max(self._by_priority) + 1)
 
     def _restore_last_pod_own_nomination(self) -> None:
-        """Undoes the exclusion of the last scheduled pod's own nomination from the cache. Call this before
-        ``_assume_nominations_from_priority``, which expects the nominations of one priority to be either all
-        in the cache or all out of it.
+        """Stops excluding the previous pod's own nomination from the cache.
+
+        Call this before ``_assume_nominations_from_priority``, which assumes that nominations of equal
+        priority are added and removed together.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]

@@ -70,9 +70,11 @@ class Scheduler:
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
-        """``lister`` takes a kind and returns the cached objects of that kind, for plugins to read. By
-        default there are none. ``backoff`` is the initial and maximum back-off in seconds. ``environment``
-        holds additional ``FrameworkHandle`` fields.
+        """Creates the scheduler.
+
+        - ``lister``: returns the cached objects of a kind, for plugins. The default returns no objects.
+        - ``backoff``: the initial and maximum back-off in seconds.
+        - ``environment``: additional ``FrameworkHandle`` fields.
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)

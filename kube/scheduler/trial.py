@@ -24,8 +24,8 @@ class PreemptionDryRun:
         self._filters = framework.get_active_filters(state.skip_filter)
         self._pod_dependent_filters = (*self._filters.by_row, *self._filters.by_pods)
         self.signature = None if self._filters.extensions else framework.pod_signature(info)
-        """A cache key for the filter results: pods with equal signatures get the same result on a node. It is
-        None if results can't be shared, for example because they depend on other nodes.
+        """The cache key for this pod's filter results. None if the results can't be shared, for example
+        because they depend on other nodes.
         """
 
     def has_lower_priority_pods(self) -> bool:

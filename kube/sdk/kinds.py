@@ -17,7 +17,7 @@ from kube.client.typed import TypedClient
 from kube.client.wait import ObjectWaiter, has_condition
 
 _ESTABLISH_SECONDS: Final = 30
-"""Timeout for a CRD to become established. The same timeout then applies to its kind appearing in discovery."""
+"""The timeout for each of two waits: for a CRD to become established, and for its kind to appear in discovery."""
 _POLL_SECONDS: Final = 0.05
 
 
@@ -53,8 +53,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Discover custom API groups first. The built-in groups have unknown kinds only if the server is newer
-        # than this client.
+        # Run discovery for custom API groups first. Built-in groups rarely need it: only a newer server adds
+        # kinds to them.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)

@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""Decodes a manifest item into (typed object, error or None). The error reports unknown fields. The caller
-should raise it only if the server rejects those fields too.
+"""Decodes a manifest item into (typed object, unknown-field error or None). Raise that error only if the
+server rejects the fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
@@ -73,8 +73,8 @@ async def validate_and_write_items(
 
 @contextmanager
 def translate_unknown_field_error(unknown: ApiError, *, suppress_others: bool = False) -> Iterator[None]:
-    """Replaces the server's unknown-field error with ``unknown``, which includes the line number and a
-    suggested field name.
+    """Replaces the server's unknown-field error with the more helpful ``unknown``, which has a line number
+    and suggests a field name.
     """
     try:
         yield

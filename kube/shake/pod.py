@@ -28,9 +28,10 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """The operator's pod in one trial. ``cluster`` returns the trial's cluster. The caller must configure
-    that cluster with the ``ImageRule`` in ``self.rule``, which replaces the operator's container with a
-    placeholder.
+    """The operator's pod in one trial. ``cluster`` returns the trial's cluster.
+
+    The caller must add ``self.rule`` to the cluster's ``programs``, to replace the operator's container with
+    a placeholder.
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
@@ -67,8 +68,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. A restart is expected, because each trial
-    restores a cluster snapshot, which restarts every container that is not simulated.
+    """Returns whether all containers have restarted and are ready. Each trial starts by restoring a cluster
+    snapshot, which restarts every non-simulated container.
     """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 

@@ -142,9 +142,11 @@ class SubprocessProgram:
 
 
 def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
-    """Builds the subprocess environment. The subprocess gets a new home directory with its own .kube, because
-    some programs read ~/.kube/config regardless of $KUBECONFIG. The rest of the real home directory is
-    symlinked, because interpreters and compilers keep packages there.
+    """Builds the subprocess environment, with a new home directory because some programs read ~/.kube/config
+    and ignore $KUBECONFIG.
+
+    Everything but .kube is symlinked from the real home directory, so that interpreters and compilers find
+    their packages.
     """
     home, temporary = folder / "home", folder / "tmp"
     (home / ".kube").mkdir(parents=True)

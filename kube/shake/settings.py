@@ -26,8 +26,8 @@ _RESERVED_CLUSTER_ARGS: Final = (
     "etcd_listen",
     "seed",
 )
-"""``Cluster`` arguments that users may not pass, because ``kube shake`` sets them or because they would make
-runs depend on each other.
+"""``Cluster`` arguments that users may not pass. ``kube shake`` sets some of them itself, and the rest would
+make runs depend on each other.
 """
 
 
@@ -106,8 +106,8 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def baseline_quiet_seconds(self) -> float:
-        """The seconds without writes after which a baseline run ends. This longer wait applies to the first
-        run, and to a run whose state differs from earlier runs.
+        """The longer quiet period (seconds without writes) that ends the first baseline run, and any baseline
+        run whose state differs from earlier ones.
         """
         return 4 * self.quiet
 

@@ -84,9 +84,10 @@ class _IncompleteBaselineError(Exception):
 
 
 class FaultTrialRunner:
-    """Runs the baseline runs and the trials. ``result`` is updated as trials finish, so it is usable after an
-    interruption, and ``on_progress`` is called after each update. The constructor raises ValueError for an
-    invalid ``ignore`` pattern; the methods raise ShakeSetupError.
+    """Runs the baseline runs and the trials. After each trial, it updates ``result`` and calls
+    ``on_progress``, so partial results survive an interruption.
+
+    The constructor raises ValueError for an invalid ``ignore`` pattern. The methods raise ShakeSetupError.
     """
 
     def __init__(
@@ -149,8 +150,8 @@ class FaultTrialRunner:
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
         """Reports each RBAC denial in a failed baseline run as a finding.
 
-        Also marks all faults as "not reached", so that ``kube shake`` fails even if the user has accepted the
-        denials as known findings.
+        No fault could be tested, so all faults are marked "not reached". This makes ``kube shake`` fail even
+        if the denials are known findings.
         """
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -158,8 +159,8 @@ class FaultTrialRunner:
         self.result.planned = self.result.trials
 
     async def _run_trials_during_baseline(self, deadline: float) -> bool:
-        """Runs the trials in parallel with the extended baseline run, which waits for late operator activity.
-        If the extended run differs from the other baseline runs, discards the trials and returns False.
+        """Runs the trials while one long baseline run watches for late operator activity. If that run
+        disagrees with the short baseline runs, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             patient = tasks.start(
@@ -176,7 +177,7 @@ class FaultTrialRunner:
                 faults = self._choose_faults()
             except (
                 ShakeSetupError
-            ):  # the operator wrote nothing in the short runs, but may in the extended run
+            ):  # the operator may be too slow to have written anything in the short baseline runs
                 self._discard_short_baseline_runs((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -187,8 +188,8 @@ class FaultTrialRunner:
         return True
 
     def _discard_short_baseline_runs(self, patient: RecordedRun) -> None:
-        """Keeps only the extended baseline run (``patient``). If that run failed, keeps no runs, so that the
-        baseline is recorded again.
+        """Replaces the baseline runs with the long run ``patient``. If that run failed, clears the baseline
+        so that it is recorded again.
         """
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
@@ -385,8 +386,8 @@ class FaultTrialRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Alternate the RBAC and spec-change trials with the fault trials, so that a short time budget covers
-        # both. Spec changes that add a new field to the sample go last.
+        # Interleave the fault trials with the RBAC and spec-change trials, so that a short time budget covers
+        # some of each. Changes that add a field go last.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
@@ -433,10 +434,10 @@ class FaultTrialRunner:
     async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Runs the test and returns (error, recorded run). The error is built even if the run passed. The
-        caller raises it if a fault-free run has failed.
+        """Runs the test, and retries if the operator lost its Lease, as can happen when the host stalls.
 
-        The run is retried if the operator lost its Lease, which can happen when the host stalls.
+        Returns (error, recorded run). The error is never None; the caller raises it only for a failed
+        baseline run.
         """
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
@@ -458,9 +459,10 @@ class FaultTrialRunner:
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
-        """Returns the verdict for a change to a sample's spec. If the first test of the change shows new
-        differences, it is repeated to confirm them. The repetition waits longer for the operator, and also
-        reveals which fields vary from run to run.
+        """Returns the verdict for a change to a sample's spec.
+
+        New differences must be confirmed by a second test. That test waits longer for the operator, and
+        reveals which fields vary between runs.
         """
         oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):
@@ -525,8 +527,8 @@ class FaultTrialRunner:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
-        """Returns the verdict "clean". Returns "not confirmed" instead if the run already differed from the
-        baseline before the fault, which could hide the fault's effect.
+        """Returns "clean", or "not confirmed" if the run differed from the baseline even before the fault.
+        Such a difference could mask the fault's effect.
         """
         early = find_differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")

@@ -187,8 +187,8 @@ class RequestInterceptor:
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # ``step`` is the number of changes that the test has made. Include a write that is still in flight,
-        # because the operator may react to it before the test gets the response.
+        # Count the test's changes, including a write in flight: the operator may react to that write before
+        # the test gets the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -234,9 +234,8 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # Don't report this 403 as a missing permission: the request has passed RBAC, so admission
-            # probably rejected it. The exception is RBAC's privilege escalation check, whose message says
-            # "not currently held".
+            # A 403 at this point probably comes from admission, so it is not a missing permission. The
+            # exception is RBAC's privilege escalation error ("not currently held").
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))

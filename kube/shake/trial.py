@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # Serving HTTPS makes the cluster create 50 more objects. Serve it in the cluster that is snapshotted for
-    # the trials too, so that those objects are created once and not in every trial.
+    # Serving HTTPS creates 50 more objects. Enable it even in the setup cluster, so that all trials inherit
+    # those objects from its snapshot.
     if settings.uses_external_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -108,9 +108,10 @@ async def open_trial(
     *,
     is_patient: bool = False,
 ) -> AsyncIterator["FaultInjectionTrial"]:
-    """Sets up a trial, and removes its cluster, processes and files on exit. ``learned`` holds the baseline
-    runs recorded so far. If ``is_patient`` is true, the run always waits for the full ``patience`` timeout,
-    to catch late operator activity.
+    """Sets up a trial, and removes its cluster, processes and files on exit.
+
+    ``learned`` holds the baseline runs so far. ``is_patient`` makes the run wait the full ``patience``
+    timeout for late operator activity.
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
@@ -209,8 +210,8 @@ class FaultInjectionTrial:
     async def run(self, number: int = 0) -> RecordedRun:
         """Runs the trial. Raises ShakeSetupError if a program can't be started.
 
-        First makes ``number`` dummy writes, so that resourceVersions differ between the baseline runs. Fields
-        derived from a resourceVersion are then recognized as varying, and are ignored in comparisons.
+        ``number`` dummy writes come first, to shift the resourceVersions. Fields derived from a
+        resourceVersion then differ between baseline runs, so comparisons learn to ignore them.
         """
         for _ in range(number):
             await bump_resource_version(

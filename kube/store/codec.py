@@ -65,10 +65,10 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 
 
 def encode_entry_payload(data: object) -> bytes:
-    """Encodes a log entry's payload. Raises CodecError if it can't be encoded.
-
-    The payload must be None, a request or a ConfChange. A request must not contain puts with a ``note``. A
-    ConfChange's context must be None or a tuple of MemberInfo.
+    """Encodes a log entry's payload, or raises CodecError. Valid payloads are:
+    - None
+    - a request in which no put has a ``note``
+    - a ConfChange whose context is None or a tuple of MemberInfo
     """
     try:
         return _encode(data)
@@ -167,8 +167,7 @@ def _encode_chunks(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator
 class SnapshotDecoder:
     """Reassembles a snapshot. Pass its chunks to ``feed`` in order, then call ``finish``.
 
-    ``known`` caches KeyValue objects by (key, mod revision), so that replicas loaded from disk share equal
-    objects instead of keeping copies.
+    Replicas that pass the same ``known`` dict share their KeyValue objects instead of keeping copies.
     """
 
     def __init__(self, known: dict[tuple[bytes, int], KeyValue] | None = None) -> None:

@@ -39,8 +39,8 @@ def find_divergent_members(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
     """Returns the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)`` if there is no
     majority.
 
-    Hashes are comparable only if they have the same compact revision. The most common compact revision is
-    used, or the newest if several are equally common.
+    Hashes with different compact revisions can't be compared, so only those with the most common one count.
+    Ties go to the newest revision.
     """
     compactions = Counter(made.compact_revision for made in hashes.values())
     if not compactions:

@@ -1,8 +1,8 @@
-"""The store's front end, which sits between clients and Raft members.
+"""The store's front end sits between clients and Raft members. It tracks requests until they are applied, and
+attaches watches to a member.
 
-The front end tracks requests until they are applied, and attaches watches to a member. ``InProcessFrontend``
-is the implementation for members that all run in this process. ``kube.etcd.member.standalone`` has the
-implementation for a member whose peers run in other processes.
+``InProcessFrontend`` implements it for a single-process store, and ``kube.etcd.member.standalone`` for a
+multi-process store.
 """
 
 import asyncio
@@ -47,9 +47,7 @@ if TYPE_CHECKING:
 SWEEP_INTERVAL_SECONDS = 0.5
 """Seconds between sweeps, the periodic checks for timed-out requests. No sweeps run while the store is idle."""
 WATCHES_PER_ITERATION = 256
-"""When many watches share a key range, at most this many of them receive their events per loop iteration (see
-``mvcc.watchable``).
-"""
+"""The maximum number of watches that receive postponed events in one event loop iteration (see ``mvcc.watchable``)."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
 """New requests wait while the uncommitted requests add up to at least this many bytes. This also limits the
 size of the leader's input queue.
@@ -125,8 +123,8 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """One future for each caller that is waiting for a leader change. They are also woken by each
-        periodic timeout check.
+        """The futures of callers that are waiting for a leader change. The periodic timeout check also
+        resolves these futures.
         """
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
@@ -469,8 +467,8 @@ class StoreFrontend(MemberObserver, ABC):
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
-                # ``term`` is 0 if no leader accepted the proposal. NoLeaderError then tells the caller that
-                # it will never be applied.
+                # A term of 0 means that no leader accepted the proposal. NoLeaderError tells the caller that
+                # such a proposal will never be applied.
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()

@@ -82,8 +82,8 @@ class Event(msgspec.Struct, frozen=True):
     prev_kv: KeyValue | None = None
     """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
-    """An arbitrary object that the writer attached to the put. It is set only on live events in the writer's
-    process, not on events replayed from history.
+    """An arbitrary object that the writer attached to the put. Only live events in the writer's process have
+    it; replayed events don't.
     """
 
     @property
@@ -194,8 +194,8 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
     ignore_lease: bool = False
     """Whether to keep the current lease, in which case the key must exist."""
     note: object | None = None
-    """An arbitrary object to pass to in-process watches along with this put's event. It is never written to
-    the log, and is dropped once the event is dispatched or the request has failed.
+    """An arbitrary object that in-process watches receive with this put's event. It is never persisted, and
+    is dropped once the event is sent or the request fails.
     """
 
 
@@ -455,16 +455,14 @@ class Watcher(Protocol):
         sink: WatchSink | None = None,
         patient: bool = False,
     ) -> WatchStream:
-        """Watches [key, range_end) from ``start_revision``. If that is 0, the watch reports only changes made
-        after this call.
+        """Watches [key, range_end) from ``start_revision``; 0 means future changes only. A compacted revision
+        causes CompactedError on the stream or sink. A future revision makes the watch wait.
 
-        If the start revision has been compacted, the stream or sink receives CompactedError. If the start
-        revision is in the future, the watch waits. If a ``sink`` is given, it is called with each batch. An
-        in-process store sends past events to the sink before this call returns.
-
-        If ``patient`` is true and many watches share the range, the store may deliver events a few loop
-        iterations later, so that writers don't wait for all those watches. With ``progress_notify``, an empty
-        batch is sent after 10 s without other deliveries.
+        - ``sink``: is called with each batch. An in-process store delivers past events before this call
+          returns.
+        - ``patient``: lets the store delay events by a few loop iterations if many watches share the range,
+          so that writers need not wait.
+        - ``progress_notify``: sends an empty batch after 10 s without other deliveries.
         """
         ...
 

@@ -1,9 +1,10 @@
 """One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``Member.handle`` feeds inputs to Raft and does the resulting work (a Raft ``Ready``): persist, send, apply.
-It never blocks. If it needs a disk sync or must restore a large snapshot, it pauses and returns True. The
-caller (``kube.actors.store_member``) then awaits ``fsync_and_resume_member``. Inputs that arrive meanwhile
-are handled as one batch, so that they share the next disk sync.
+``Member.handle`` feeds inputs to Raft, then persists, sends and applies the results, without blocking. It
+returns True if a disk sync or a large snapshot restore must happen first. The caller
+(``kube.actors.store_member``) then awaits ``fsync_and_resume_member``.
+
+Inputs that arrive during that wait are batched, so that they share the next disk sync.
 """
 
 import asyncio
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from kube.store.wal.storage import WalStorage
 
 PRUNE_BATCHES = 100
-"""The memory of compacted revisions is freed in about this many batches."""
+"""The approximate number of batches over which the memory of compacted revisions is freed."""
 MAX_PRUNE_BATCH_SIZE = items_per_time_slice(1)
 """The maximum number of changes pruned in one batch."""
 RESTORE_BATCH_SIZE = items_per_time_slice(1)
@@ -485,10 +486,10 @@ class Member:
             self.pruning = True
 
     def _execute_entries(self, entries: list[Entry]) -> list[tuple[PendingProposal, object]]:
-        """Applies entries to the state machine. Returns the matching pending proposals with their results.
+        """Applies entries to the state machine, and returns (proposal, result) pairs.
 
-        Members in one process share the pending proposals. The first member to apply an entry removes the
-        entry's proposal, so that the client gets only one response.
+        Each proposal is returned only by the first in-process member to apply its entry, so that the client
+        gets one response.
         """
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending

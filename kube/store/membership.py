@@ -32,8 +32,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     """The store's members, sorted by ID. ``removed`` holds the sorted IDs of former members, which can't be
     reused.
 
-    The table is changed by ConfChange entries, whose ``context`` holds a MemberInfo for each added or updated
-    member. An ADD_NODE change without a MemberInfo promotes a learner to a voter.
+    A ConfChange carries the MemberInfo of each added or updated member in its ``context``. ADD_NODE without a
+    MemberInfo promotes a learner.
     """
 
     members: tuple[MemberInfo, ...] = ()
@@ -128,10 +128,9 @@ class MemberTable(msgspec.Struct, frozen=True):
     # ---- checks that a membership change keeps quorum
 
     def can_add_voter(self) -> bool:
-        """Returns whether the voters that have started would still form a quorum after a new voter is added.
+        """Returns whether the voters that have started would still form a quorum if a voter were added.
 
-        As in etcd, growing from one voter to two is allowed anyway, so that a store restored from a backup
-        can grow.
+        As in etcd, growing from one voter to two is exempt, so that a store restored from a backup can grow.
         """
         started = sum(bool(each.name) for each in self.voters)
         members = len(self.voters) + 1
@@ -174,9 +173,8 @@ def to_noop_change(change: ConfChange) -> ConfChange:
 def compute_member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
     """Returns a member ID: a 64-bit hash of the member's sorted peer URLs and the cluster token.
 
-    ``added_at`` is the Unix time in microseconds at which the member joined a running store. It gives the
-    member a new ID even if it reuses a removed member's URLs. etcd's ``computeMemberID`` uses seconds, so
-    etcd can't re-add a member within the same second.
+    ``added_at`` is hashed too, so that a member that rejoins with the same URLs gets a new ID. It is the Unix
+    time in microseconds; etcd uses seconds, and so can't re-add a member within a second.
     """
     text = "".join(sorted(peer_urls)) + token + (str(added_at) if added_at else "")
     return _hash_to_nonzero_id(text.encode())

@@ -3,9 +3,8 @@
 An accepted proposal is identified by the term and index of its log entry, which Raft never reuses. The first
 member in this process that applies the entry returns the result.
 
-A pending proposal is retried once an entry of a newer term has been applied. This is safe because terms never
-decrease along the log, so the original proposal can no longer be applied. A proposal that merely timed out is
-not retried, because it may still be applied.
+Once an entry of a newer term is applied, older proposals can never be applied, so they are safely retried. A
+proposal that merely timed out is not retried, because it may still be applied.
 """
 
 import asyncio
@@ -24,7 +23,8 @@ class PendingProposal(msgspec.Struct, eq=False):
 
     - ``owner``: the only member that may append the request to the log.
     - ``term``: the term of the request's log entry, or 0 until it is appended.
-    - ``deadline``: when it times out, counted in the store's periodic timeout checks.
+    - ``deadline``: the store numbers its periodic timeout checks, and fails the request at the check with
+      this number.
     """
 
     request: Request | ConfChange

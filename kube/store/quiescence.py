@@ -39,8 +39,8 @@ class IdleRaftTickPauser:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Reports a new request. If Raft ticks are paused, they resume only if still needed one tick interval
-        later. Most requests finish before then.
+        """Reports a new request. Paused Raft ticks resume only after one tick interval, and only if still
+        needed, because most requests finish sooner.
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True

@@ -26,17 +26,14 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""How many log entries a follower may lag behind the leader (Raft's ``Config.thrifty``). Followers apply
-entries in batches of this size, and those not needed for a quorum also receive them in batches.
+"""How many log entries a follower may lag behind the leader (``Config.thrifty``). Followers are then updated
+in batches instead of for every entry.
 
-This saves updating every follower for every entry. It is safe because all members run in one process and fail
-together.
+The lag is safe, because all members run in one process and fail together.
 """
 CATCH_UP_SECONDS = 8.0
-"""Seconds until lagging followers are brought up to date. In an in-memory store, each new write restarts this
-delay.
-
-A shorter delay would wake the followers for every kubelet heartbeat.
+"""The delay before lagging followers are brought up to date. It is long, so that they don't wake for every
+kubelet heartbeat. In an in-memory store, each write restarts the delay.
 """
 
 
@@ -256,8 +253,7 @@ class InProcessFrontend(StoreFrontend):
     def get_linearizable_member_nowait(self) -> Member | None:
         """Returns the leader if it can serve a linearizable read right away, otherwise None.
 
-        It can if a majority of the members have seen no newer term, because then no other leader can have
-        acknowledged a write.
+        This requires that a majority has seen no newer term, which rules out writes by another leader.
         """
         member = self.serving
         if member is None:

@@ -15,8 +15,8 @@ from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 CATCH_UP_BATCH_SIZE = 2_000
 """The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
-"""The maximum number of unread events that a watch stream buffers. If there are more, or if new events exceed
-``MAX_BYTES``, the watch fails with SlowWatcherError.
+"""A watch fails with SlowWatcherError once its unread events exceed this count. ``MAX_BYTES`` similarly
+limits the size of unread live events.
 """
 PROGRESS_SECONDS = 10.0
 """A watch with ``progress_notify`` gets a bookmark after at most this many seconds without other batches."""
@@ -54,7 +54,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """How many times ``send_bookmarks_to_idle_watches`` has run since this watch last received a batch."""
+        """The number of periodic bookmark checks since this watch last received a batch."""
         self.over = False
         self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
@@ -84,8 +84,8 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # Advance to the latest revision that is safe to resume from. The revision of an idle watch's last
-            # event may already be compacted, so resuming there would fail.
+            # Skip ahead as far as is safe. An idle watch could not resume from its last event, because that
+            # revision may be compacted.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
@@ -271,8 +271,8 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def send_bookmarks_to_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each ``progress_notify`` watch that has had no batch during the last
-        ``quiet_limit`` calls of this method. Also removes closed watches.
+        """Sends a bookmark to each ``progress_notify`` watch that has been idle for ``quiet_limit`` calls of
+        this method. Also removes closed watches.
         """
         for subscription in tuple(self._all):
             if subscription.over:

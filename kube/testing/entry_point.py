@@ -1,7 +1,7 @@
-"""The entry point of the pytest plugin, which is installed as the top-level module ``pytest_kube_actors``.
+"""The entry point of the pytest plugin, installed as the top-level module ``pytest_kube_actors``.
 
-pytest loads this module for every project in the Python environment. If a project has its own ``kube``
-module, importing kube-actors would fail or shadow that module, so the import is skipped.
+pytest loads this module for every project in the Python environment. To avoid a name clash, the plugin stays
+off in a project that has its own ``kube`` module.
 """
 
 import sys

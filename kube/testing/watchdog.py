@@ -13,9 +13,7 @@ from typing import Final, Self
 CHECK_INTERVAL_SECONDS: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The watchdog closes the waiting connections after this many checks have found the event loop still blocked
-and a request waiting.
-"""
+"""How many checks may find a request waiting on the blocked event loop before the watchdog closes its connection."""
 _DEBUGGER_FILE_NAMES: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _MAX_REPORTED_FRAMES: Final = 12

@@ -136,9 +136,8 @@ def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
 async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
-    """Replays the scheduling of the pod at a resourceVersion. ``chosen`` is the node that the real scheduler
-    chose. Selected-node annotations for that node on the pod's PVCs are ignored, because they result from the
-    decision.
+    """Replays the scheduling of the pod at a resourceVersion. Pass the real scheduler's node as ``chosen``,
+    so that the replay ignores selected-node annotations that name it.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load_cluster_state()
@@ -155,11 +154,10 @@ async def _replay_before_nomination(
     earlier: UnboundPodState | None,
     node: str,
 ) -> tuple[str, SchedulerReplay, Explanation] | None:
-    """Replays the scheduling decision in ``earlier``, the cluster state before the pod was nominated for a
-    node. Returns (resourceVersion, replay, explanation).
+    """Replays the decision in ``earlier``, the state before the pod was nominated to wait for its volumes or
+    devices. Returns (resourceVersion, replay, explanation).
 
-    This is meant for pods that are nominated while their volumes or devices are prepared. Returns None if the
-    pod did not fit on ``node`` in that state, because the nomination then came from preemption.
+    Returns None if the pod did not fit on ``node`` then, which means that preemption caused the nomination.
     """
     if earlier is None or earlier.pod is None:
         return None

@@ -74,8 +74,8 @@ def describe_termination(
 
 
 def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> str:
-    """Returns the type of the probe that killed an earlier run of the container, or "". This is a fallback
-    for when the kubelet's rate limit has dropped the Event for the latest run.
+    """Returns the type of the probe that killed an earlier run of the container, or "". Used when the latest
+    run has no Event because of the kubelet's rate limit.
     """
     for probe in _RESTARTING_PROBE_TYPES:
         if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:

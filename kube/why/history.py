@@ -3,9 +3,8 @@
 API servers keep a few minutes of history (upstream's --etcd-compaction-interval), and a list can request an
 exact revision. A pod is bound only once, so a binary search finds the revision of its binding.
 
-A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. This module then
-finds the state before the nomination. A later state would be misleading, because a volume provisioned on the
-nominated node rules out the other nodes.
+For a pod that waited for volumes or devices, the relevant state is the one before it got its
+``nominatedNodeName``. After that, a newly provisioned volume may rule out all other nodes.
 """
 
 from collections.abc import Awaitable, Callable

@@ -37,9 +37,8 @@ class SchedulerReplay:
         *,
         chosen: str = "",
     ) -> None:
-        """An empty ``resource_version`` means the current state. ``chosen`` is the node that the real
-        scheduler chose. Selected-node annotations for that node on the pod's PVCs are ignored, because they
-        result from the decision.
+        """An empty ``resource_version`` means the current state. Pass the real scheduler's node as
+        ``chosen``, so that the replay ignores selected-node annotations that name it.
         """
         self._client = client
         self._pod = pod
@@ -104,11 +103,11 @@ class SchedulerReplay:
             await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Removes the selected-node annotation from one of the pod's PVCs if it names the node that the
-        scheduler chose.
+        """Removes the selected-node annotation that the real scheduling decision put on one of the pod's
+        PVCs.
 
-        The annotation results from the decision being replayed. It can still appear in the replayed state,
-        because the kube-actors scheduler sets it before it updates the pod.
+        The replayed state can already have the annotation, because the kube-actors scheduler updates PVCs
+        before the pod.
         """
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)

@@ -12,8 +12,8 @@ REDACTED_PLACEHOLDER: Final = "***"
 
 
 def collect_strings_to_redact(secrets: Iterable[Secret]) -> set[str]:
-    """Returns the strings that would reveal a Secret value in output. These are the value in base64, and each
-    of its lines as plain text, as JSON and as a Python bytes literal.
+    """Returns the strings that would reveal a Secret value: its base64 form, and each of its lines in plain,
+    JSON-escaped and Python-escaped form.
     """
     found = set()
     for secret in secrets:

@@ -24,9 +24,7 @@ IDLE_ITERATIONS: Final = 12
 Jumping too early is harmless: unfinished work just appears to take longer, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
-"""The number of idle event loop iterations to wait for before the first clock jump and after the last one. It
-is high, so that all work has finished when ``advance`` returns.
-"""
+"""Like ``IDLE_ITERATIONS``, but for the start and end of ``advance``, when all pending work must have finished."""
 _POLL_SECONDS: Final = 0.001
 _ROUNDING_MARGIN_SECONDS: Final = 1e-6
 """Each clock jump goes this many seconds past the timer's deadline, so that rounding errors can't keep the
@@ -55,8 +53,8 @@ def require_clock_jump_support(
 async def advance_clock(
     clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``. ``guard()`` returns the clock on which most timers run. Calling it
-    raises RuntimeError if the cluster is not running.
+    """Implements ``Cluster.advance``. ``guard()`` returns the timers' clock, or raises RuntimeError if the
+    cluster is not running.
     """
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
@@ -70,8 +68,7 @@ async def advance_clock(
                 # Let the cluster process recent writes first, because they may set timers that the jump must
                 # include.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # Compute the end time on the timers' own clock, which does not count periods when the host
-                # was stalled.
+                # Use the timers' own clock, which stops while the host is stalled.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS
@@ -90,8 +87,8 @@ class _ClusterIdleDetector:
         self._loopback = loopback
         self._loop = asyncio.get_running_loop()
         self._ready = getattr(self._loop, "_ready", True)
-        """The event loop's queue of ready callbacks. An empty queue means that the cluster is idle. Only
-        asyncio's own loops expose this queue.
+        """The event loop's queue of ready callbacks, or True if the loop does not expose it. An empty queue
+        means that the cluster is idle.
         """
         self._quiet = 0
 

@@ -421,9 +421,10 @@ class Cluster:
         return self._require_request_interceptor().requests
 
     async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # takes a timeout, like Client.wait_for
-        """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and node status
-        updates from kubelets are ignored. Raises TimeoutError, whose message lists the remaining writers and
-        what they write.
+        """Wait until nothing has written to the API for ``quiet`` seconds, ignoring Leases and the kubelets'
+        node status updates.
+
+        Raises TimeoutError, which lists the writes that are still happening.
         """
         from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # lazy import: only tests need it
 

@@ -38,8 +38,9 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 class ClusterComponents:
     """Starts and stops the scheduler and the controller manager.
 
-    ``machines`` simulates the Nodes that users create. ``candidacy`` holds the leader election settings, or
-    None for no election. ``scheduler`` is the scheduler's configuration, or None for the default.
+    - ``machines`` simulates the Nodes that users create.
+    - ``candidacy`` configures leader election. None disables it.
+    - ``scheduler`` configures the scheduler. None means the defaults.
     """
 
     def __init__(

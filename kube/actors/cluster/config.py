@@ -145,9 +145,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     node_monitor_grace_period: float = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
-    """Seconds between the deletion of a namespace and the deletion of its content. Without a delay, ``kubectl
-    delete -f`` on a file with a namespace and its objects could find the objects already gone. The default is
-    5, or 0 without ``listen``.
+    """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``.
+
+    The delay keeps ``kubectl delete -f`` from failing with NotFound when it deletes a namespace and then its
+    objects.
     """
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
@@ -461,8 +462,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return ElectionConfig() if is_on else None
 
     def node_configs(self, numbers: Iterable[int] | None = None) -> tuple[KubeletConfig, ...]:
-        """Return the configurations of the initial nodes. If ``nodes`` is a count, the nodes are named
-        ``node-N``. N is taken from ``numbers``, and by default counts from 0.
+        """Return the configurations of the initial nodes. ``numbers`` supplies the N in generated ``node-N``
+        names, and defaults to 0, 1, 2 and so on.
         """
         given, original = self._build_explicit_node_configs(numbers), self.snapshot_contents
         for group in self.node_groups:
@@ -539,9 +540,9 @@ def _is_address(given: object) -> bool:
 
 
 def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
-    """Returns the default configuration of a numbered node: ``node-0`` at 10.0.0.11 and so on.
+    """Returns the default configuration of ``node-<number>``.
 
-    The node's Lease lasts 80% of ``grace_period``, up to 40 s. The ratio is that of upstream's defaults.
+    The node's Lease lasts 80% of ``grace_period``, as with upstream's defaults, but at most 40 s.
     """
     high, low = divmod(number + 10, 250)
     return KubeletConfig(

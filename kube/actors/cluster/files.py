@@ -100,8 +100,8 @@ def _parse_audit_options(given: Given) -> AuditOptions:
 
 
 def _read_key_from_file_or_pem(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
-    """Reads a key given as a file name or as PEM text. PEM text is detected first, because a "file not found"
-    error would print the key.
+    """Reads a key from PEM text or a file. PEM text must never be tried as a file name, because the error
+    would print the key.
     """
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()

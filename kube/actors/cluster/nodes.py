@@ -94,9 +94,8 @@ class ClusterNodes:
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of the Nodes restored from a snapshot, by node name. They are used to select nodes for
-        injected failures, because kubelet configurations built from a cluster dump lack the Nodes' custom
-        labels.
+        """The labels of each Node restored from a snapshot. Failure injection selects nodes by these labels,
+        which the kubelet's configuration may lack.
         """
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 

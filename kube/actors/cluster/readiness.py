@@ -51,8 +51,8 @@ async def _wait_for_caches(system: ActorSystem) -> None:
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes in ``late`` are Ready and have no not-ready taint. During the wait, ``late`` maps
-    the name of each remaining node to the reason why it is not ready.
+    """Waits until the nodes in ``late`` are Ready and have no not-ready taint. Keeps ``late`` up to date as
+    ``{node name: why it is not ready}``.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 

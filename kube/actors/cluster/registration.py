@@ -1,5 +1,5 @@
-"""Registers a starting control plane in its store. Registration assigns the numbers in its node names
-(``node-N``) and its identity for leader election.
+"""Registers a starting control plane in the store, to assign its node names (``node-N``) and its leader
+election identity.
 """
 
 from collections.abc import Sequence

@@ -17,8 +17,8 @@ from kube.base.tasks import TaskOwner, wait_for_task
 STARTUP_TIMEOUT_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
-"""The seconds between checks of a startup step. A step counts as blocked if two checks in a row find the same
-API request being rejected or waiting for an overdue webhook.
+"""The seconds between checks for a blocked startup step. A step is blocked if the same API request is stuck
+(rejected, or waiting for a webhook) in two consecutive checks.
 """
 TIMEOUT_SECONDS: Final = 20.0
 """The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""
@@ -44,11 +44,10 @@ class StartupTaskRunner:
     def begin_startup_step(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
-        """Begins a startup step.
-
-        If the step is delayed, the warning begins with ``subject`` (such as "the store was"), followed by
-        "not ready". ``concerns`` selects the API requests that the step depends on. ``state`` returns what
-        the step is still waiting for.
+        """Begins a startup step. The arguments are used to explain a delay:
+        - ``subject`` begins the warning, as in "<subject> not ready".
+        - ``concerns`` selects the API requests that the step depends on.
+        - ``state`` returns what the step is still waiting for.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 

@@ -46,10 +46,11 @@ class _RetrySync(msgspec.Struct, frozen=True):
 
 
 class KubeProxy(Actor[Any]):
-    """The kube-proxy of one node. ``make_proxier`` creates the proxier for an IP family.
-    ``node_port_addresses`` holds the CIDRs on which node ports are served, or just ``primary``.
+    """The kube-proxy of one node.
 
-    ``api`` overrides the API server endpoint of the ``kubernetes`` Service for this node's pods.
+    - ``make_proxier`` creates the proxier for an IP family.
+    - ``node_port_addresses`` is kube-proxy's ``--nodeport-addresses``.
+    - ``api`` replaces the endpoint of the ``kubernetes`` Service on this node.
     """
 
     mailbox = MailboxSpec(capacity=8192)

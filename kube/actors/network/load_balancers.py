@@ -101,8 +101,8 @@ class LoadBalancers(Controller):
         return Result()
 
     async def _assign_simulated_address(self, key: str, service: Service) -> None:
-        """Assigns an address on a cluster without real nodes. An existing address from a test or dump is
-        kept, unless it is a loopback address.
+        """Assigns an address in a simulated cluster. A Service that requests no specific IP keeps any
+        non-loopback address it already has.
         """
         asked, present = parse_ip(service.spec.load_balancer_ip), service.status.load_balancer.ingress
         if asked is None and present and not any(each.ip.startswith("127.") for each in present):

@@ -79,8 +79,8 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodeNetworkAccess:
-    """Opens sockets inside the network shared by the nodes that run real containers. Each socket is opened on
-    the first node that ``running()`` returns.
+    """Opens sockets inside the network that real (not simulated) nodes share. ``running()`` returns the
+    running nodes.
     """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:

@@ -141,7 +141,7 @@ class NetworkPolicyEnforcer(Actor[Any]):
 
     def _schedule_rule_load(self) -> None:
         if not self._unsynced_kinds and not self._rules.has_policies:
-            # If there are no policies, pods need not wait for rules. They can then start even on a kernel
+            # Without policies, don't make pods wait for rules, so that they can start even on a kernel
             # without nftables.
             for _, reply in self._waiting:
                 reply.answer(None)

@@ -65,9 +65,7 @@ errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
 """A shell script that loads nftables rules. On failure it prints only nft's first line, which has the reason."""
 _FIRST_HASHED_NUMBER: Final = 2000
-"""A node's address is derived from a number: N for ``node-N``, and a hash for any other name. Hashed numbers
-start at this value.
-"""
+"""The lowest node number that hashing a node's name can produce. The number determines the node's IP address."""
 _HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES_DIR_NAME: Final = "persistent_volumes"
 """The name of the directory for PersistentVolume data. It can't collide with a node's directory, because node

@@ -1,5 +1,5 @@
-"""Lets the KWOK controller run in a standalone controller manager, where other programs run the kubelets.
-Implements ``SimulatedMachines`` from ``kube.controllers.kwok.controller``, but never starts a kubelet.
+"""A ``SimulatedMachines`` implementation that starts no kubelets. The KWOK controller uses it in a standalone
+controller manager.
 """
 
 from collections.abc import Callable, Iterable

@@ -118,8 +118,8 @@ class NodeFailureInjector:
 
 
 class _NodeFailureSchedule(NamedTuple):
-    """The times at which one configured failure begins and ends on one node. They are relative to ``start``,
-    which is monotonic time.
+    """The schedule of one configured failure on one node. ``times`` yields (begin, end) as offsets from the
+    monotonic time ``start``.
     """
 
     node: KubeletNode

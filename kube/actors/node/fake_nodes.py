@@ -144,7 +144,7 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Omit allocatable values that equal the capacity, so that they change along with the capacity later.
+    # Omit allocatable values that equal the capacity, so that they follow later changes to the capacity.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,

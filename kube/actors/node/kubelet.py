@@ -45,11 +45,10 @@ RETRY: Final = Backoff(1.0, 10.0)
 
 
 class Compare(Request[list[str]]):
-    """A request to check the kubelet's cached state against the state recomputed from ``pods``. The reply has
-    one line per difference.
+    """Asks the kubelet to recompute its state from ``pods`` (by default its cached pods) and to list the
+    differences from its current state.
 
-    ``pods`` defaults to the pods in the kubelet's cache. Pods with changes in progress are skipped, so the
-    check is safe at any time.
+    The request is safe at any time, because pods that are being changed are skipped.
     """
 
     def __init__(self, pods: Iterable[Pod] | None = None) -> None:

@@ -45,8 +45,8 @@ class Reply(Generic[R]):
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The pending reply of the actor that sent this ask, or None if the sender is not an actor. These
-        links form a chain of waiting actors, which is used to detect deadlocks.
+        """The reply that the asking actor owes to its own caller, or None if the sender is not an actor.
+        Deadlock detection follows these links.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None

@@ -74,8 +74,8 @@ class ActorCell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """The future that `start` awaits until the actor is running, or None. If the actor fails during that
-        wait, `start` raises the error and the supervisor is not notified.
+        """The future that `start` awaits, or None. While it is pending, failures go to the caller of `start`
+        instead of the supervisor.
         """
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
@@ -262,8 +262,8 @@ class ActorCell:
             self.system.on_actor_stopped(self)
 
     def _compute_stop_timeout(self, deadline: float | None) -> float:
-        """Returns the timeout for one shutdown step. Even after the deadline, the step gets a short grace
-        period, because a blocked event loop may have used up the time.
+        """Returns the timeout for one shutdown step. A step gets a short grace period even past the deadline,
+        in case the event loop was blocked.
         """
         timeout = self.actor.stop_timeout
         if deadline is not None:
@@ -271,10 +271,10 @@ class ActorCell:
         return timeout
 
     async def _wait_or_cancel(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
-        """Waits up to ``seconds`` for a task, then cancels it. Records the task if it ignores the
-        cancellation.
+        """Waits up to ``seconds`` for a task, then cancels it. A task that ignores the cancellation is added
+        to ``system.left_over``.
 
-        Even with a timeout of 0 the event loop runs once, so the task has started before it is cancelled.
+        The task always gets to start, even if ``seconds`` is 0.
         """
         if task is not None and not await wait_for_task(task, seconds):
             task.cancel()
@@ -293,8 +293,8 @@ class Supervisor:
         self._owner = owner
         self.cells: dict[str, ActorCell] = {}
         self._recoveries: dict[ActorCell | None, asyncio.Task[None]] = {}
-        """The running recovery tasks, keyed by failed child. Under REST_FOR_ONE there is a single task, with
-        the key None.
+        """The task that is restarting each failed child. With REST_FOR_ONE, all children share one task,
+        stored under None.
         """
 
     def spawn(

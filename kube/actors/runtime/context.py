@@ -60,8 +60,8 @@ class Context(Generic[M]):
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
-        """Return a new `Cause`, which records for logs and traces that the current message triggered some
-        work. Run that work inside `with because(cause):`.
+        """Return a `Cause` that links follow-up work to the current message in logs and traces. Run the work
+        inside `with because(cause):`.
         """
         return self.system.causes.create_cause(name)
 

@@ -62,15 +62,14 @@ class MailboxSpec(Struct, frozen=True):
 class Mailbox:
     """The message queue of one actor. It survives the actor's restarts.
 
-    `wake` is called when a message arrives while `awake` is False. The actor sets `awake` to False when the
-    queue is empty.
+    An idle actor sets `awake` to False. The next message then triggers the `wake` callback.
     """
 
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """The mailbox's capacity. `_limit` is a copy that drops to 0 while the mailbox is closed or has
-        overflowed, so one length check in `put` covers those cases too.
+        """`_limit` is normally the capacity. It is 0 while the mailbox is closed or has overflowed, so that
+        `put` needs only one check.
         """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()

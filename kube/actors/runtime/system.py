@@ -25,14 +25,14 @@ STOP_TIMEOUT: Final = 2.0
 
 
 class ActorSystem:
-    """Owns a tree of actors and what they share, such as the clock, random source and metrics. Create it
-    inside a running event loop, which several systems may share.
+    """Owns a tree of actors and their shared clock, random source and metrics. Create it inside a running
+    event loop.
 
-    `spawn` and `start` create top-level actors, and work like the `Context` methods of the same names.
+    `spawn` and `start` create top-level actors. See `Context` for their arguments.
 
-    `stopwatch` times message handlers, in seconds. With a SystemClock it defaults to the performance counter.
-    Otherwise it defaults to `clock`, which keeps runs on virtual time deterministic. The event loop's time
-    slices are measured with the stopwatch of the most recently created system.
+    `stopwatch` times message handlers, in seconds. It defaults to the performance counter on real time, and
+    to `clock` on virtual time. If several systems share an event loop, the newest system's stopwatch also
+    measures the loop's time slices.
     """
 
     def __init__(

@@ -92,11 +92,11 @@ class MessageDispatcher:
             self._next_turn()
 
     def process_message_batch(self, begin: float | None = None) -> float:
-        """Handles queued messages until the message limit or time limit for one event loop callback is
-        reached, or a handler returns an awaitable.
+        """Handles queued messages until a handler returns an awaitable, or a message or time limit is
+        reached.
 
-        ``begin`` is the stopwatch reading at the start. Returns the reading at the end, which the caller can
-        pass to the next call.
+        Returns the stopwatch time at the end. Passing it as ``begin`` to the next call saves reading the
+        stopwatch again.
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
@@ -170,8 +170,8 @@ class MessageDispatcher:
         HANDLING.set(self._idle_reply)
 
     async def _await_handlers(self) -> None:
-        """Awaits the pending async handler and runs another turn, repeating until no handler is pending or
-        the time slice ends.
+        """Awaits the current async handler, then handles more messages until the queue is empty or the time
+        slice ends.
         """
         end = self._stopwatch() + MAX_TURN_SECONDS
         for _ in range(MAX_MESSAGES_PER_TURN):

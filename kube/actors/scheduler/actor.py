@@ -51,9 +51,7 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 MIN_DECISION_MICROSECONDS: Final = 8
-"""The minimum cost, in microseconds, that one scheduling decision deducts from the scheduler's event loop
-time slice.
-"""
+"""Each scheduling decision counts as at least this many microseconds of the scheduler's time slice."""
 EVENT_ACTIONS_BY_REASON: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -200,8 +198,8 @@ class SchedulerActor(Actor[Message]):
         return self.informers.lister(kind)
 
     def _watch_kind(self, kind: type[Any]) -> None:
-        """Starts an informer for a kind, and pauses scheduling until it has synced. The scheduler receives
-        changes only for nodes, pods and the kinds for which a plugin registered events.
+        """Starts an informer for a kind, and pauses scheduling until it has synced. Changes are delivered
+        only for nodes, pods and kinds that a plugin subscribes to.
         """
         informer = self.informers.informer(kind)
         self._kinds.add(kind)
@@ -228,8 +226,8 @@ class SchedulerActor(Actor[Message]):
         """Answer a request. Other messages arrive in ``receive_batch``."""
         match message:
             case WaitSynced():
-                # Don't wait for the informers here. They may be waiting for room in this actor's mailbox,
-                # which would deadlock.
+                # Wait in a separate task. Blocking here would deadlock if the informers need room in this
+                # actor's mailbox.
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
             case Explain():
                 return self._explain_pod_scheduling(message.pod)

@@ -126,8 +126,8 @@ class SchedulerWriter:
     # Preemption
 
     async def preempt(self, failed: SchedulingFailureReport) -> None:
-        """Deletes the preemption victims. All but the last are deleted concurrently, and then the last one is
-        deleted.
+        """Deletes the preemption victims concurrently, except for the last victim, which is deleted after the
+        others.
         """
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"

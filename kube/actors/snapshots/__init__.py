@@ -1,1 +1,1 @@
-"""Snapshots of clusters: their contents and files, the store of a copy, and dumps of real clusters."""
+"""Cluster snapshots: their file format, restoring them into a store, and importing dumps of real clusters."""

@@ -145,8 +145,8 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: DumpInventory) -> None:
-    """Registers the resources that the dump's CRDs define. Conversion webhooks are removed. A CRD that had
-    one gets its highest-priority served version as its storage version.
+    """Registers the resources of the dump's CRDs. If a CRD has a conversion webhook, removes the webhook and
+    makes the preferred served version the storage version.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
         crd, spec = found, found.spec

@@ -40,8 +40,8 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
-    """Adds placeholders for objects that pods need but that the dump lacks. A kind is skipped if the dump has
-    any object of that kind, because then the missing object probably didn't exist in the real cluster either.
+    """Adds placeholders for missing objects that pods need, but only for kinds that the dump omits entirely.
+    Any other missing object was probably missing in the real cluster too.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}

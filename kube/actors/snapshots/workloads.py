@@ -44,9 +44,8 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
 
 
 def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
-    """Creates or updates each StatefulSet's ControllerRevision to match its pod template, so that the
-    controller does not replace the pods. The revision may be missing from the dump, or may lack defaults that
-    this API server adds to the template.
+    """Makes each StatefulSet's ControllerRevision match its pod template, so that the controller does not
+    replace the pods. In the dump, the revision may be missing or lack this API server's defaults.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each

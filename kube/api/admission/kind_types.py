@@ -1,7 +1,7 @@
 """The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-The CEL types of built-in kinds match those that upstream derives from OpenAPI. As upstream, maps and lists of
-quantities are not visible to CEL.
+They match the types that upstream derives from OpenAPI, so a map or list whose values are quantities has no
+CEL type.
 """
 
 from collections.abc import Iterator, Mapping

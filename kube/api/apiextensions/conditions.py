@@ -114,8 +114,8 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group. Their accepted names count as taken. As upstream, the CRD
-    itself is among them, so it can't add a short name that equals its own singular name.
+    ``group`` holds all CRDs of the API group, including this one. As upstream, a CRD can therefore conflict
+    with its own accepted names.
     """
     status = crd.status
     wanted, accepted = crd.spec.names, status.accepted_names

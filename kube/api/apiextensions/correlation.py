@@ -33,10 +33,10 @@ def index_list_map_items(elements: JsonTree, schema: JSONSchemaProps) -> dict[by
 
 
 def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) -> bool:
-    """Returns whether a value is unchanged, in which case validation ratcheting allows it to remain invalid.
+    """Returns whether a value is unchanged, so that validation ratcheting lets it stay invalid.
 
-    The order of items in a list of type map is ignored. A JSON object with a field that has no schema always
-    counts as changed. The root object is such a case, because ``metadata`` has no schema.
+    Item order is ignored in lists of type map. An object always counts as changed if one of its fields has no
+    schema, such as the root object's ``metadata``.
     """
     if schema is None:
         return False

@@ -19,8 +19,8 @@ from kube.apimachinery.meta.struct import NO_RAW
 _PLACEHOLDER_TYPE_META: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path from an object's root to a value in its kind, apiVersion or metadata, such as ``("metadata",
-"labels")``. None stands for a list item. For any other value, the tuple is empty.
+"""The path to a value within kind, apiVersion or metadata, such as ``("metadata", "labels")``. None stands
+for a list item. Values outside those three fields get an empty path.
 """
 
 
@@ -78,8 +78,8 @@ def _default_value_errors(schema: StructuralSchema, field: Field) -> Iterable[Fi
 
 
 def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iterable[FieldError]:
-    """Returns the CEL rule errors for a default value. The rules run first with ``oldSelf`` equal to the
-    value, and then, if they pass, without ``oldSelf``.
+    """Returns the CEL rule errors for a default value. The value is checked both as an unchanged update and
+    as a newly created value.
     """
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
 

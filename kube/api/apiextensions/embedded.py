@@ -28,8 +28,8 @@ _COST_PER_FIELD: Final = 30
 def has_embedded_resource(schema: JSONSchemaProps) -> bool:
     """Returns whether the schema contains an embedded resource.
 
-    It also charges the estimated cost of all later processing of the schema to the event loop's work budget.
-    If the budget runs out, the caller's work is rerun in a thread.
+    This call also counts the cost of later schema processing, so that the caller's work moves to a thread if
+    the schema is large.
     """
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)

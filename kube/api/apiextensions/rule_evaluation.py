@@ -87,8 +87,8 @@ class _ValueWithOldValue:
     """The value's schema. If it is None, ``is_unchanged`` treats the value as changed."""
 
     def is_unchanged(self) -> bool:
-        """Returns whether the value is unchanged. If no old value corresponds to it, the nearest ancestor
-        with an old value is compared instead.
+        """Returns whether the value is unchanged. A value without an old counterpart uses the result of the
+        nearest ancestor that has one.
         """
         place: _ValueWithOldValue | None = self
         while place and place.old is None:

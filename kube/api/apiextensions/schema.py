@@ -27,8 +27,8 @@ class StructuralSchema:
     def __init__(
         self, source: JSONSchemaProps, *, is_embedded: bool = False, is_in_metadata: bool = False
     ) -> None:
-        """``is_embedded`` says that the schema describes a whole Kubernetes object. ``is_in_metadata`` says
-        that it describes part of an object's kind, apiVersion or metadata, where nothing is pruned.
+        """Set ``is_embedded`` if the schema describes a whole Kubernetes object. Set ``is_in_metadata`` if it
+        lies within kind, apiVersion or metadata, where nothing is pruned.
         """
         self.source = source
         self.is_embedded = is_embedded or source.x_kubernetes_embedded_resource

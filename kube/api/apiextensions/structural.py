@@ -35,8 +35,8 @@ _FORBIDDEN_IN_COMBINATORS: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The schema attributes that may not be set inside allOf, anyOf, oneOf and not. They are grouped by the word
-in their error message: "must be empty", "must be undefined" or "must be false".
+"""The attributes that are forbidden inside allOf, anyOf, oneOf and not, keyed by the last word of the error
+message, as in "must be empty".
 """
 
 _COST_PER_SCHEMA: Final = 150

@@ -82,10 +82,8 @@ def validate(
     errors: SchemaErrors,
     old: OldNewValuePair | None = None,
 ) -> int:
-    """Adds a value's errors to ``errors``. Returns the number of checks that passed, which is used to rank
-    the alternatives of anyOf and oneOf.
-
-    If no alternative of an anyOf or oneOf matches, the errors of the closest match are reported.
+    """Adds a value's errors to ``errors``, and returns the number of checks that passed. The count identifies
+    the closest match when all alternatives of an anyOf or oneOf fail.
     """
     if old is not None and is_unchanged(value, old.old, schema):
         return 1
@@ -269,8 +267,8 @@ def _validate_object_value(
 def _validate_schema_combinators(
     value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors
 ) -> int:
-    """Checks the keywords ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Validation ratcheting is off inside
-    them, because an unchanged value would otherwise match every subschema, even the one under ``not``.
+    """Checks ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Ratcheting is disabled here, because it would let
+    an unchanged value pass every subschema, including that of ``not``.
     """
 
     def validate_alternatives(alternatives: Iterable[StructuralSchema]) -> Iterator[tuple[int, SchemaErrors]]:

@@ -25,7 +25,7 @@ class _CronFieldBounds(Struct, frozen=True):
     least: int
     most: int
     names: tuple[str, ...] = ()
-    """Symbolic names for the values, starting at ``least``."""
+    """The names of the values from ``least`` upward, such as "jan"."""
 
 
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")

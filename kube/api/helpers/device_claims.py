@@ -81,7 +81,7 @@ def is_pod_group_consumer(consumer: ResourceClaimConsumerReference) -> bool:
 
 
 def is_claim_shared_by_pod_group(group: PodGroup, claim: PodResourceClaim) -> bool:
-    """Returns whether the pod shares this claim with its PodGroup, which is the case if the group's
+    """Returns whether the pod's claim is shared with its PodGroup, meaning that the group's
     ``resourceClaims`` has an identical entry.
     """
     wanted = claim.name, claim.resource_claim_name, claim.resource_claim_template_name

@@ -95,9 +95,7 @@ def is_mirror_pod(pod: v1.Pod) -> bool:
 
 
 def is_static_pod(pod: v1.Pod) -> bool:
-    """Returns whether the pod comes from a manifest on its node. This is also true for the mirror pod of a
-    static pod.
-    """
+    """Returns whether the pod is a static pod or the mirror pod of one."""
     return pod.metadata.annotations.get(CONFIG_SOURCE_ANNOTATION, "api") != "api"
 
 

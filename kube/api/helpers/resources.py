@@ -132,9 +132,8 @@ def pod_requests(
 ) -> Amounts:
     """Returns the pod's total resource requests, as the scheduler and admission count them.
 
-    If ``use_status`` is true, a container that is being resized counts with the largest of its desired,
-    allocated and actual requests. ``non_missing`` holds the defaults that scheduler scoring uses for omitted
-    requests.
+    - ``use_status``: during a resize, count the largest of the desired, allocated and actual requests.
+    - ``non_missing``: the defaults for omitted requests, used in scheduler scoring.
     """
     total = _container_requests(pod, use_status, non_missing or {})
     if pod.status.node_allocatable_resource_claim_statuses:

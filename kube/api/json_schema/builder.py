@@ -311,8 +311,8 @@ def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
 
 
 def _field_default(field: Field, body: Schema) -> Schema:
-    """Returns the ``default`` keyword for a field's schema. If no default is declared, a field that Go always
-    encodes defaults to its zero value.
+    """Returns the ``default`` keyword for a field's schema: the declared default, or else the Go zero value
+    if the field is always serialized.
     """
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}

@@ -1,8 +1,7 @@
-"""Hand-maintained schema information that the Go field table ``fields.tsv`` lacks: required fields, atomic
-types and unions.
+"""Schema information that the Go field table ``fields.tsv`` lacks: required fields, atomic types and unions.
 
-By default, a field is required if Go always encodes it, but non-pointer structs are optional. This module
-lists the exceptions to that rule.
+A field is normally required unless it is ``omitempty`` or a non-pointer struct. This module lists the
+exceptions.
 """
 
 from typing import Final
@@ -104,9 +103,7 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""Fields that are required although they are ``omitempty`` or non-pointer structs, which normally makes a
-field optional.
-"""
+"""The ``omitempty`` fields and non-pointer struct fields that are nevertheless required."""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",

@@ -1,7 +1,9 @@
 """OpenAPI v3 and v2 documents, derived from the served resources and ``fields.tsv``.
 
-``documents.OpenAPIDocumentBuilder`` builds and caches the documents. ``operations`` describes the operations
-of a resource. ``dialects`` renders them as a v2 or v3 document, which ``gnostic`` encodes as protobuf for
-older kubectl. ``foreign`` adds the types of extension servers, and ``v2_conversion`` converts to v3 for
-servers that only have v2.
+- ``documents`` builds and caches the documents.
+- ``operations`` describes each resource's operations.
+- ``dialects`` renders operations as v2 or v3.
+- ``gnostic`` encodes v2 as protobuf, for older kubectl.
+- ``foreign`` adds the types of extension servers.
+- ``v2_conversion`` converts an extension server's v2 document to v3.
 """

@@ -126,9 +126,8 @@ class OpenAPIDocumentBuilder:
         return tuple(sorted(found))
 
     def get_v3_document_builder(self, path: str) -> Callable[[], EncodedOpenAPIDocument] | None:
-        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. The function may
-        be called in another thread, since building is slow for large CRDs. The document's ETag is its hash in
-        the v3 index.
+        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. Building can be
+        slow, so the function may be run in another thread.
         """
         self._drop_stale_documents()
         items, resources, kept = self._path_items(path), self._resources_for_path(path), self._v3

@@ -81,8 +81,8 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""Pairs of a Job condition type and its text in the Status column, in order of precedence. An empty type
-stands for a Job that is being deleted.
+"""(Job condition type, Status column text) pairs. The first match wins, and the empty type matches a Job that
+is being deleted.
 """
 
 

@@ -152,9 +152,7 @@ def _generate_length_prefixed_code(target: str, number: int, variable: str) -> s
 
 
 def _field_tag_as_source_literal(number: int, wire_type: int) -> str:
-    """Returns a field tag as source text for an f-string. Bytes that equal ``{`` or ``}`` are written as
-    doubled braces.
-    """
+    """Returns a protobuf field tag, escaped for use in the source code of an f-string."""
     return "".join(
         2 * chr(byte) if byte in b"{}" else f"\\x{byte:02x}" for byte in field_tag(number, wire_type)
     )

@@ -33,8 +33,8 @@ class ExtendedResourceInfo(Struct, frozen=True):
     resources: Mapping[str, str] = {}
     """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """The quota usage already charged to the ResourceClaim's pod, so that it is not counted twice. Only
-    applies to a claim created for a pod's extended resources.
+    """For a claim that was created for a pod's extended resources, the usage already charged to that pod. It
+    must not be counted twice.
     """
 
     def quota_names(self) -> set[str]:
@@ -89,8 +89,8 @@ def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
 def is_pod_extended_resource_claim(
     claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]
 ) -> bool:
-    """Returns whether ``claim`` is the ResourceClaim for the pod's extended resources. If the pod's status
-    names no claim yet, only the oldest candidate counts.
+    """Returns whether ``claim`` provides the pod's extended resources. Until the pod's status names a claim,
+    the oldest claim created for that purpose is chosen.
     """
     if not is_controlled_by(claim, pod):
         return False

@@ -1,10 +1,12 @@
-"""Loads the table of releases and feature gates, and computes the features enabled on an API server.
+"""Computes the features enabled on an API server from ``releases.tsv``.
 
-Each row of ``releases.tsv`` describes a feature gate or a release. There is one column per Kubernetes
-version, which holds ``on``, ``off``, ``-`` (not added yet) or ``gone`` (removed). A ``!`` marks a locked
-gate. For gates that have an effect here, ``:alpha`` or ``:beta`` gives the stage. The last columns list the
-fields, resources and admission plugins that the row enables. Source: pkg/features/kube_features.go and
-k8s.io/api of each release.
+Each row of that file is a feature gate or a release, with one cell per Kubernetes version:
+- ``on``, ``off``, ``-`` (not added yet) or ``gone`` (removed);
+- plus ``!`` if the gate is locked;
+- plus ``:alpha`` or ``:beta``, only for gates that affect this server.
+
+The last columns list the fields, resources and admission plugins that the row enables. Source:
+pkg/features/kube_features.go and k8s.io/api of each release.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,7 +22,7 @@ from kube.base.version import KUBERNETES_VERSIONS
 GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
 POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
 _STAGE_SWITCHES: Final = {"AllAlpha": "alpha", "AllBeta": "beta"}
-"""The gates that set all gates of a stage, except those that are set by name."""
+"""These gates switch all alpha or all beta gates at once. A gate's own setting takes precedence."""
 _DEPENDENCIES: Final = {
     "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
     "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
@@ -142,7 +144,7 @@ def resolve_features(
 
 
 def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bool]) -> dict[str, bool]:
-    """Returns the gates that follow from turning PodGroups on or off, by a gate or in the runtime config."""
+    """Returns the feature gate settings implied by enabling or disabling PodGroups."""
     settings = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
     if POD_GROUP_API_VERSION in runtime_config:
         settings.add(runtime_config[POD_GROUP_API_VERSION])
@@ -153,7 +155,7 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
             f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
         )
     gates = {name: is_on for is_on in settings for name in GANG_SCHEDULING_GATES}
-    # With the runtime config alone, PodGroups also get their ResourceClaims.
+    # If PodGroups were enabled only through the runtime config, enable their ResourceClaims too.
     if True in settings and chosen.keys().isdisjoint((*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")):
         gates["DRAWorkloadResourceClaims"] = True
     return gates
@@ -192,8 +194,8 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""Maps a feature gate or release to the CEL functions that it allows in new expressions. Kubernetes allows a
-function one release after adding it.
+"""Maps a feature gate or release to the CEL functions that it makes available to new expressions. This
+happens one release after a function is added.
 """
 
 

@@ -19,8 +19,8 @@ _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _POD_GROUP_CLAIMS_FIELD: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
 _SKIPPED_RECURSIVE_TYPE: Final = "JSONSchemaProps"
 _MAX_NESTING: Final = 2
-"""How many levels of a recursive type are searched for feature-gated fields. This is enough for
-CompositePodGroup templates, because validation rejects deeper nesting.
+"""The depth to which a recursive type is searched for feature-gated fields. Validation rejects
+CompositePodGroup templates that nest deeper.
 """
 _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
 """Maps a feature-gated field to the value that it is reset to, instead of being cleared, when its gate is off."""

@@ -120,8 +120,8 @@ class ObjectHandler:
         return apply_defaults(obj)
 
     def apply_defaults_after_merge(self, obj: Any) -> Any:
-        """Applies defaults after server-side apply or mutating admission. The override for custom resources
-        keeps invalid null values, which ``default`` would remove.
+        """Applies defaults after server-side apply or mutating admission. Unlike ``default``, this keeps
+        invalid nulls in custom resources.
         """
         return self.default(obj)
 

@@ -57,10 +57,10 @@ class ResourceTable:
         return made
 
     def hide(self, is_served: Callable[[str], bool]) -> None:
-        """Stops serving each built-in resource or subresource for which ``is_served(path)`` is false. A path
-        looks like ``apps/v1/deployments/scale``.
+        """Stops serving each built-in resource or subresource whose path, such as
+        ``apps/v1/deployments/scale``, fails ``is_served``.
 
-        Lookups by kind still work, because in-process components keep watching these kinds.
+        Hidden resources can still be looked up by kind, because in-process components watch them.
         """
         for resource in self:
             path = f"{resource.group or 'api'}/{resource.version}/{resource.plural}"
@@ -236,10 +236,10 @@ class ResourceTable:
 
 
 def build_builtin_resource_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceTable:
-    """A fresh table of the built-in resources.
+    """Returns a new table of the built-in resources.
 
-    ``runtime_config`` switches group versions on and off as kube-apiserver's flag of that name does:
-    ``{"scheduling.k8s.io/v1beta1": True}``, and ``api/all`` for all. Beta versions are off by default.
+    ``runtime_config`` works like kube-apiserver's ``--runtime-config``, as in ``{"scheduling.k8s.io/v1beta1":
+    True}`` or ``{"api/all": True}``. Beta versions are off by default.
     """
     return _build_served_resource_table(tuple((runtime_config or {}).items())).copy()
 

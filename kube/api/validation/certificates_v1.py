@@ -88,8 +88,8 @@ def _validate_csr(
 
 
 def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Field) -> None:
-    """Rejects unknown and duplicate key usages in a CSR. On an update, each check is skipped if the
-    ``stored`` usages already fail it.
+    """Rejects unknown and duplicate key usages in a CSR. An update may keep either kind of error if the
+    ``stored`` usages already have it.
     """
     if not usages:
         field.required()

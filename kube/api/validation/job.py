@@ -25,8 +25,8 @@ from kube.apimachinery import names
 MAX_PARALLELISM: Final = 100_000
 MAX_FAILED_INDEXES: Final = 100_000
 COMPLETIONS_SOFT_LIMIT: Final = 100_000
-"""Stricter rules apply to a Job that uses backoffLimitPerIndex and has more completions than this. It must
-set maxFailedIndexes, and its maxFailedIndexes and parallelism have lower limits.
+"""Above this many completions, a Job with backoffLimitPerIndex must set maxFailedIndexes, and has lower
+limits on that field and on parallelism.
 """
 _LARGE_JOB_PARALLELISM_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63

@@ -69,8 +69,8 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 @memoize_recent_calls
 def _is_valid_spec(spec: v1.PodSpec, features: EnabledFeatureGates) -> bool:
-    """Returns whether the spec is valid for a pod of any name. Returns False if it has ephemeral volumes,
-    because their PVC names include the pod's name.
+    """Returns True if the spec is valid regardless of the pod's name. That is never certain with ephemeral
+    volumes, whose PVC names include the pod's name.
     """
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False

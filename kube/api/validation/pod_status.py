@@ -110,8 +110,8 @@ def _is_transition_allowed(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Returns whether a terminated container may change to its new state, which is listed in ``now``. Pass
-    empty ``containers`` for an ephemeral container, which must never restart.
+    """Returns whether a terminated container's new status in ``now`` is allowed. Pass empty ``containers`` to
+    forbid any restart, as for ephemeral containers.
     """
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:

@@ -73,8 +73,8 @@ def _validate_label_keys(
 ) -> None:
     """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    The server adds a new pod's ``matchLabelKeys`` to the selector before validation. So one occurrence of a
-    key in the selector is expected, and only a second one is an error.
+    Each of ``matchLabelKeys`` may appear in the selector once, because the server adds it there before
+    validation.
     """
     if not match and not mismatch:
         return

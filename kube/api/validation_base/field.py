@@ -43,8 +43,8 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: EnabledFeatureGates = LATEST
-    """The server's feature gates. A memoized validator must receive the gates as an argument instead, so that
-    they are part of its cache key.
+    """The server's feature gates. Memoized validators must take the gates as an argument, so that the cache
+    key includes them.
     """
 
     def child(self, name: str, *more: str) -> Field:
@@ -102,8 +102,8 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.forbidden, detail)
 
     def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """Records an "Unsupported value" error. ``named`` says that the value's Go type is a named string
-        type, as for most enums, which affects how it is printed.
+        """Records an "Unsupported value" error. Set ``named=False`` if the field is a plain Go string rather
+        than a type such as ``v1.Protocol``.
         """
         shown_value = GoNamedString(value) if named and isinstance(value, str) else value
         self._abort_on_first_error(field.not_supported, shown_value, supported)

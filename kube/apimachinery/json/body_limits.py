@@ -30,8 +30,8 @@ MAX_OBJECTS: Final = 39_000
 """The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. It is lower than ``MAX_OBJECTS`` because a
-pod's managedFields also grow with every list item. Real pods have up to 1,000 JSON objects.
+"""The maximum number of JSON objects in a pod or pod template. Real pods have up to 1,000. The limit is below
+``MAX_OBJECTS`` because each list item also enlarges managedFields.
 """
 
 MAX_FIELD_NAMES: Final = 20_000
@@ -51,8 +51,8 @@ _MAX_STORABLE_FIELD_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""The ``maxsplit`` for splitting JSON at its quote characters, so that one call does not hold the GIL for
-long. It must be even, so that no batch ends inside a string.
+"""How many quote characters to split at in one call, so that the GIL is not held for long. The number must be
+even, or a batch could end inside a JSON string.
 """
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
@@ -82,8 +82,8 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # The decoder accepts integers that overflow float64, so reject them here. Such an integer has over 300
-    # digits, so it shows up as three digits in a row even when only every 100th byte is read.
+    # Reject integers that overflow float64. They have over 300 digits, so as a quick test, sample every 100th
+    # byte and look for three digits in a row.
     if _THREE_DIGITS.search(data[::100]):
         _reject_overflowing_integers(data, stored)
 
@@ -153,9 +153,8 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_nested_json_objects: i
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # One (max objects, max field names) pair each for the object's content, its metadata and its
-    # managedFields. The last limits are higher, because managedFields has a JSON object for every field and
-    # list item.
+    # The limits (objects, field names) for the content, the metadata and managedFields. managedFields needs
+    # higher limits, because it has an object for every field and list item.
     limits = (
         (max_nested_json_objects, MAX_FIELD_NAMES),
         (max_nested_json_objects, MAX_FIELD_NAMES),

@@ -159,11 +159,11 @@ def is_well_formed(data: bytes) -> bool:
 
 
 def may_have_duplicate_keys(data: bytes) -> bool:
-    r"""Returns whether the JSON may contain duplicate keys. A result of False also guarantees that
-    ``is_well_formed`` is true.
+    """Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_well_formed`` is
+    true.
 
-    The check compares the number of colons before and after a round trip through the decoder, which drops
-    duplicate keys. Escaped colons (`\u003a`) count as colons, because the round trip unescapes them.
+    Decoding drops duplicate keys, so the check re-encodes the JSON and compares the number of colons,
+    including escaped ones.
     """
     colons = data.count(b":")
     if rb"\u003" in data:

@@ -184,8 +184,8 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Appends to ``found`` the paths that a field manager owns after applying this map. For a declared field
-    that holds a list or a non-empty map, only the paths below the field are added.
+    """Appends to ``found`` the paths that applying this map would own. If a declared field holds a list or
+    non-empty map, its contents are owned but the field itself is not.
     """
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED

@@ -41,9 +41,7 @@ def path_element_for_set_value(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the argument only serves as the cache key
-    """Returns the cache slot for the decoded form of a ``fieldsV1``. The slot is a list, which is empty until
-    the caller appends the field set.
-    """
+    """Returns a cached list in which the caller stores the decoded form of this ``fieldsV1``. The list starts empty."""
     return []
 
 

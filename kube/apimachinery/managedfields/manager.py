@@ -43,8 +43,8 @@ _OWNER_UID_KEY_SUFFIX: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET_MANAGED_FIELDS: Final[Entries] = (ManagedFieldsEntry(),)
-"""A client sends this managedFields value, ``[{}]``, to clear an object's managed fields. ``[]`` is decoded
-to the same value, to distinguish it from an omitted field.
+"""The managedFields value ``[{}]``, which clients send to clear the managed fields. ``[]`` also decodes to
+this value, so that it differs from an omitted field.
 """
 
 _NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
@@ -260,10 +260,10 @@ class FieldManager:
 
 
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1`` with the UID removed from its owner reference. Returns None if it is malformed.
+    """Decodes a ``fieldsV1`` without its owner reference's UID, so that similar objects such as node Leases
+    share one cache entry. Returns None if it is malformed.
 
-    Removing the UID lets similar objects, such as node Leases, share one cache entry. An update that changes
-    an owner reference won't match the result, and so takes the slow path.
+    This is safe because an update that changes an owner reference falls back to the slow path.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

@@ -1,9 +1,7 @@
-"""Caches how an update changes an object's managed fields. The cache is effective because objects created
-from the same template receive the same updates.
+"""Caches how an update changes an object's managed fields.
 
-Similar objects receive updates that differ only in values such as IP addresses, timestamps, container IDs and
-token volume names. The cache stores these values as numbered placeholders, and fills in each object's own
-values on a cache hit.
+Objects from the same template receive nearly identical updates. The values that differ, such as IP addresses
+and timestamps, are cached as numbered placeholders and filled in on a cache hit.
 """
 
 from __future__ import annotations
@@ -57,8 +55,8 @@ class _ManagedFieldsEntryTemplate(NamedTuple):
     """The index of the old entry to take the timestamp from, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The entry's ``fieldsV1``, split into pieces. Bytes are literal text, and an int is a placeholder for a
-    per-object value such as an IP address. Empty if no placeholder is needed.
+    """The entry's ``fieldsV1`` as literal bytes and numbered placeholders for values such as IP addresses.
+    Empty if there are no placeholders.
     """
 
 
@@ -71,10 +69,10 @@ class ManagedFieldsUpdateCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns the managedFields entries after an update. ``held`` has the entries before it.
+        """Returns the managedFields entries that replace ``held`` after an update.
 
-        ``change`` is the encoded update. It is part of the cache key, so equal updates must have equal bytes.
-        On a cache miss, ``find(time)`` computes the entries. It must depend only on this method's arguments.
+        ``change`` is the encoded update, used in the cache key. On a cache miss, ``find(time)`` computes the
+        entries. Its result must depend only on this method's arguments.
         """
         identities = b"\0".join(
             [_managed_fields_entry_key(entry).encode() + bytes(entry.fields_v1) for entry in held]
@@ -83,7 +81,7 @@ class ManagedFieldsUpdateCache:
             return find(now)
         if (
             _LIST_KEY_VALUE_SEPARATOR in change
-        ):  # the cache cannot handle JSON inside a string, which looks like a list key in fieldsV1
+        ):  # JSON nested in a string would be mistaken for a fieldsV1 list key, so skip the cache
             return find(now)
         # After the split, the odd indexes hold the values that differ between objects, such as IP addresses.
         pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]

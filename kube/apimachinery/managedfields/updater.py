@@ -47,8 +47,7 @@ class MissingVersionError(Exception):
 class RemovedVersionError(Exception):
     """Raised if a managedFields entry refers to a version that has been removed from the CRD.
 
-    An apply then fails, and an update clears the managed fields. Kubernetes does the same, so operators can
-    test their CRD migrations here.
+    As in Kubernetes, this fails an apply, and makes an update clear the managed fields.
     """
 
 
@@ -184,8 +183,8 @@ class ManagedFieldsUpdater:
     def _add_back_owned_fields(
         self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str
     ) -> JsonTree:
-        """Undoes the pruning of fields that a manager still owns, by copying them from ``merged`` to
-        ``pruned``. Fields owned in the API version ``first`` are restored first.
+        """Copies the fields that a manager still owns from ``merged`` back into ``pruned``. API versions are
+        processed one by one, starting with ``first``.
         """
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():

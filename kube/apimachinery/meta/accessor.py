@@ -36,10 +36,9 @@ class ApiObject(HasMetadata, Protocol):
 
 
 def with_field(struct: S, field: str, value: Any) -> S:
-    """Returns a copy of a struct with one field changed. This is twice as fast as ``replace``.
+    """Returns a copy of a struct with one field changed, twice as fast as ``replace``.
 
-    This skips ``__post_init__``, which normally converts ``{}`` to ``EMPTY_MAP``. To clear a map, pass
-    ``EMPTY_MAP``.
+    To clear a map, pass ``EMPTY_MAP`` rather than ``{}``, because ``__post_init__`` does not run.
     """
     copy: S = struct.__copy__()  # type: ignore[attr-defined]  # msgspec's stubs lack it
     force_setattr(copy, field, value)

@@ -91,8 +91,8 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickles only the fields that are set. The encoder recognizes an unset field by the identity of its
-        default value, which pickling would lose.
+        """Pickles only the fields that are set. An unpickled default would be a copy, which the encoder would
+        no longer recognize as unset.
         """
         names, defaults = self.__struct_fields__, self.__struct_defaults__
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))

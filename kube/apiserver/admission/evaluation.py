@@ -36,9 +36,8 @@ class CostBudgetExceededError(Exception):
 
 
 def choose_cel_executor(*, asks: bool) -> Runner:
-    """Returns the function that runs a request's CEL expressions. Slow expressions normally run in a thread.
-    If they call the authorizer (``asks``), they stay on the event loop, because the authorizer is not
-    thread-safe.
+    """Returns the function that runs a request's CEL expressions. It moves slow ones to a thread, unless they
+    call the authorizer (``asks``), which is not thread-safe.
     """
     return retry_while_authorization_pending if asks else offload
 
@@ -114,8 +113,8 @@ def evaluate_match_conditions(
 ) -> bool:
     """Returns whether a request meets all match conditions.
 
-    One false condition gives False, even if other conditions fail to evaluate. Otherwise an evaluation error
-    raises ExpressionError, or gives False if `ignore` is set (failurePolicy Ignore).
+    Raises ExpressionError if a condition fails to evaluate and no other condition is false. With `ignore`
+    (failurePolicy Ignore), returns False instead of raising.
     """
     faults = []
     for condition in conditions:

@@ -7,14 +7,13 @@ from kube.apiserver.admission.context import AdmissionContext, Operation
 
 
 class Plugin(Protocol):
-    """An admission plugin. It is called for the listed ``operations`` on the listed ``resources``, which are
-    (group, plural) pairs. None means all resources. Its methods return a coroutine only if they have to wait.
+    """An admission plugin. Its methods may be sync or async.
 
-    Two attributes are optional:
-
-    - ``subresources``: the subresources that the plugin handles, with "" for the main resource.
-    - ``configured_by``: a ``ResourceEmptinessTracker``. The plugin is skipped while no configuration objects
-      exist.
+    - ``operations``: the operations that it handles.
+    - ``resources``: the (group, plural) pairs that it handles, or None for all.
+    - ``subresources`` (optional): the subresources that it handles, with "" for the main resource.
+    - ``configured_by`` (optional): a ``ResourceEmptinessTracker``, used to skip the plugin while it has no
+      configuration objects.
     """
 
     name: str

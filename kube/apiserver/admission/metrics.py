@@ -12,11 +12,10 @@ _LATENCY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
 class AdmissionLatencyRecorder:
-    """Records the latency of the mutating or the validating admission phase, and of each plugin in it.
+    """Records the latency of one admission phase (mutating or validating) and of each of its plugins.
 
-    ``called`` names the plugins that run. ``idle`` names the skipped plugins, whose latency is recorded as
-    zero. For each request, the caller passes a list of timestamps: one before the first plugin, and one after
-    each plugin.
+    ``called`` names the plugins that run, and ``idle`` those that are skipped and recorded as zero. The
+    methods take timestamps from before the first plugin and after each plugin.
     """
 
     def __init__(

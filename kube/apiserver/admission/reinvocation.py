@@ -26,8 +26,8 @@ class PluginReinvocationState(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts a pass of mutating admission. If another plugin has changed the object since the first pass,
-        marks this plugin's webhooks or policies for reinvocation.
+        """Starts a pass of mutating admission. In the second pass, requests reinvocation if the object has
+        changed since this plugin last saw it.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()

@@ -64,11 +64,11 @@ class Aggregator:
         features: EnabledFeatureGates = LATEST,
         substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
-        """`add` stores a valid APIService. `lookups` finds Services and EndpointSlices. `outgoing` returns
-        the HTTP client for extension servers, and `identity` returns the client certificate.
-
-        `substitutes` are built-in implementations of extension APIs. Each is served until an extension server
-        is registered for its group.
+        """Takes these dependencies:
+        - `add` stores a valid APIService.
+        - `lookups` finds Services and EndpointSlices.
+        - `outgoing` and `identity` return the HTTP client and client certificate for extension servers.
+        - `substitutes` are built-in extension APIs, served until a real server registers their group.
         """
         self._services = services
         self._unwatched = [services, definitions]
@@ -147,8 +147,8 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._sync_extension_servers(remote)
-        # Built-in stand-ins for extension APIs, such as metrics.k8s.io, get no APIService. It would conflict
-        # with the one that the real extension server installs.
+        # Built-in substitutes, such as metrics.k8s.io, get no APIService, so that the real extension server
+        # can install its own.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (

@@ -55,11 +55,11 @@ async def convert_without_webhook(
 
 
 class VersionConvertingStorage:
-    """The storage of one CRD version. It converts objects between that version (``own``) and the storage
-    version (``stored``). Implements ``storage.interface.Storage``.
+    """Presents a CRD's storage (``stored``) in one served version (``own``). Implements
+    ``storage.interface.Storage``.
 
-    A conversion webhook may move fields, so with a webhook, selectors are applied after conversion. Without
-    one, they are applied before.
+    Selectors normally run before conversion. With a conversion webhook they run after it, because the webhook
+    may move fields.
     """
 
     def __init__(
@@ -127,8 +127,8 @@ class VersionConvertingStorage:
     async def _to_storage_version(self, obj: Any) -> Any:
         """Converts the object to the storage version and applies that version's defaults.
 
-        The defaults are applied again because defaulted fields, such as a new object's status, may have been
-        cleared. Without them, the object in the watch cache would differ from one read from the store.
+        Reads from the store apply these defaults too, so the object in the watch cache must have them, even
+        in a status that was just cleared.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]

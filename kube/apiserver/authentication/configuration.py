@@ -73,7 +73,7 @@ class AnonymousAuthConfig(_ConfigSection, frozen=True):
 
 ALLOW_ANONYMOUS: Final = AnonymousAuthConfig(enabled=True)
 NO_ONE: Final = AnonymousAuthConfig(enabled=False)
-"""The setting for ``--anonymous-auth=false``. ``ALLOW_ANONYMOUS`` is the one for ``true``."""
+"""``NO_ONE`` corresponds to ``--anonymous-auth=false``."""
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):

@@ -82,8 +82,8 @@ class Authenticator(Protocol):
 class TokenAuthenticationResult(Struct, frozen=True):
     """The result of authenticating a token.
 
-    ``audiences`` holds the requested audiences that the token is valid for. None means that the token names
-    no audience. Such a token is valid for the API server.
+    ``audiences`` holds the requested audiences that the token is valid for. It is None for a token without
+    audiences, which is valid for the API server.
     """
 
     user: UserInfo

@@ -40,9 +40,8 @@ class RequestHeader(Struct, frozen=True, kw_only=True):
 class ProxyAuthenticator:
     """Authenticates client certificates on a server that also trusts authenticating proxies.
 
-    The TLS handshake accepts certificates from both the client CAs and the proxy CAs, without reporting which
-    CA signed the certificate. So this class checks the issuer itself. A user's certificate must be signed
-    directly by a client CA, and a proxy's certificate directly by a proxy CA.
+    TLS does not report which CA verified a certificate, so this class checks the issuer. A user's certificate
+    must be signed directly by a client CA, and a proxy's by a proxy CA.
     """
 
     def __init__(self, options: RequestHeader, certificates: Authenticator, client_ca: bytes) -> None:

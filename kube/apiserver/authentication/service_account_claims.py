@@ -14,13 +14,11 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
 POD_TOKEN_SECONDS: Final = 3607
-"""The token lifetime that admission sets in a pod's service account volume. The TokenRequest handler
-recognizes these tokens by the unusual value, and extends their validity.
+"""The lifetime in seconds of a pod's default token. The unusual value tells the TokenRequest handler to
+extend the token's validity.
 """
 ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
-"""A key in the ``attestations`` of a token for calling an admission webhook. Its value is the API group whose
-AdmissionReviews the token may be used for.
-"""
+"""The ``attestations`` key that restricts an admission webhook token to the AdmissionReviews of one API group."""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -40,8 +38,8 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """The node that the token is bound to. For a pod-bound token, this is the pod's node, and the token stays
-    valid if that node is deleted.
+    """The node that the token is bound to, or the node of its pod. Only a token that is bound directly to the
+    node expires with it.
     """
     validatingwebhookconfiguration: Reference | None = None
     mutatingwebhookconfiguration: Reference | None = None

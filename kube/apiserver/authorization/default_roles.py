@@ -45,8 +45,8 @@ def default_rbac_objects(
 ) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
-    ``has_gangs`` says whether PodGroups are served. If ``aggregated`` is true, the admin, edit and view roles
-    are returned with their aggregated rules. Otherwise these roles have no rules.
+    Set ``has_gangs`` if PodGroups are served. With ``aggregated=False``, the admin, edit and view roles have
+    no rules.
     """
     objects = _build_default_rbac_objects(has_gangs)
     if "KubeletFineGrainedAuthz" not in features:
@@ -134,8 +134,7 @@ def _build_cluster_roles(rules: _Rules, controllers: _Rules) -> tuple[ClusterRol
     roles = [_build_cluster_role(name, given) for name, given in rules.items()]
     roles += [_build_cluster_role(CONTROLLER_PREFIX + name, given) for name, given in controllers.items()]
     for name in reversed(policy.AGGREGATED):
-        # Build `view`, then `edit`, then `admin`, because `edit` includes the rules of `view`, and `admin`
-        # includes those of `edit`.
+        # The order matters: `view` is aggregated into `edit`, and `edit` into `admin`.
         selector = LabelSelector(match_labels={policy.AGGREGATE_LABEL + name: "true"})
         role = replace(
             _build_cluster_role(name, ()),

@@ -17,8 +17,8 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Maps label selector operators to their names in a SubjectAccessReview. Requirements with other operators
-are dropped. That is safe, because it only broadens the access that the webhook must approve.
+"""Maps label selector operators to their names in a SubjectAccessReview. Other operators can safely be
+dropped, because the webhook then has to approve a broader request.
 """
 
 

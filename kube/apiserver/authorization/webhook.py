@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 _SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum time in seconds that a webhook response is cached. It cannot be zero, because even the request
-that triggered the webhook call reads the response from the cache.
+"""The minimum seconds to cache a webhook response. It can't be zero, because the cache is how a response
+reaches the waiting request.
 """
 
 

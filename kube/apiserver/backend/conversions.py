@@ -37,10 +37,8 @@ class WebhookConversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns the cached result of a webhook conversion.
-
-        Call this only within `run_retrying_after_conversions`. On a cache miss, an exception makes that
-        method call the webhook and retry.
+        """Returns the cached result of a webhook conversion. On a cache miss, raises an exception that
+        `run_retrying_after_conversions` must catch.
         """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)

@@ -28,11 +28,11 @@ class Backend(Protocol):
         ...
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
-        """Open a stream (exec, attach, port-forward, proxy, log) and return it to the caller, which runs it.
+        """Open a stream (exec, attach, port-forward, proxy, log) for the caller to run. Raises ApiError.
 
-        ``request.verb`` is the verb to authorize: ``create`` for exec, attach and port-forward, regardless of
-        the HTTP method. ``request.body`` holds the query options as an object of the subresource's kind.
-        ``path`` is the part of the URL after the subresource. Raises ApiError.
+        - ``request.verb`` is the verb to authorize, always ``create`` for exec, attach and port-forward.
+        - ``request.body`` holds the query options, such as PodExecOptions.
+        - ``path`` is the part of the URL after the subresource.
         """
         ...
 

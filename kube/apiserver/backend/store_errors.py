@@ -10,11 +10,10 @@ STORE_FAILURES = (StoreError, CorruptObjectError, CorruptListError)
 
 
 def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
-    """Converts one of ``STORE_FAILURES`` to an ApiError. If the request certainly had no effect, the ApiError
-    tells the client when to retry.
+    """Converts one of ``STORE_FAILURES`` to an ApiError, with a retry delay if the request certainly had no
+    effect.
 
-    A corrupt object is reported here only if it is not the request's target, such as a PodDisruptionBudget
-    read during an eviction.
+    Corruption of the requested object itself is handled elsewhere.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

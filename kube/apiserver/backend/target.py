@@ -202,8 +202,8 @@ class ServedResourceContext:
             if self.objects.is_converted_by_webhook
             else offload(apply)
         )
-        # This is a retry after the object was too large to store. Shrink it by keeping only the managedFields
-        # entries of Apply operations.
+        # The previous attempt was too large to store, so keep only the managedFields entries of Apply
+        # operations.
         if not has_managers:
             ctx.warn(_TOO_LARGE_WARNING)
             new = with_managed_fields(

@@ -40,8 +40,8 @@ else:
     wording = LazyModule("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
-"""The minimum duration of a watch without timeoutSeconds (upstream's --min-request-timeout). The maximum is
-twice as long.
+"""A watch without timeoutSeconds lasts between this many seconds and twice as many (upstream's
+--min-request-timeout).
 """
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}

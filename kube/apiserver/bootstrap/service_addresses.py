@@ -1,8 +1,7 @@
-"""Ensures that every cluster IP has an IPAddress object. An interrupted request, a user or an earlier release
-may have left the two inconsistent.
+"""Ensures that every cluster IP has an IPAddress object. One can be missing after an interrupted request, a
+manual deletion or an upgrade.
 
-Unlike upstream's repair loop, this controller does a full scan only at startup. After that, it checks only
-the objects affected by each change.
+Unlike upstream, this controller scans everything only at startup, and then checks only what changes.
 """
 
 import asyncio
@@ -153,8 +152,8 @@ class IPAddressRepairController:
             if is_managed_by_allocator(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
-                # A sole API server that is just starting has no requests in flight. An IPAddress without a
-                # Service has then certainly leaked, so it needs no grace period.
+                # Skip the grace period when the only API server is starting, because no request can be
+                # creating the Service.
                 is_left_over = self._is_alone and not self._was_complete
                 self._orphaned_since[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._delete_leaked_addresses()
@@ -209,9 +208,7 @@ class IPAddressRepairController:
                 self._orphaned_since.pop(address.metadata.name, None)
 
     def _schedule_leak_check(self, name: str) -> None:
-        """Schedules another check of an IPAddress that has no Service. The check runs after the grace period,
-        when the request that created the IPAddress must have finished.
-        """
+        """Schedules a check that deletes the IPAddress if it still has no Service after the grace period."""
         self._orphaned_since[name] = self._clock.now()
         if self._leak_timer is None:
             self._leak_timer = self._timers.call_later(GRACE_SECONDS, self._ensure_repair_worker)

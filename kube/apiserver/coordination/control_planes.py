@@ -1,8 +1,7 @@
 """A registry of the control planes that share a store.
 
-It records each control plane's leader election identity and the numbers of the simulated nodes that it runs.
-A new control plane gets the next free node numbers. A restarted one is recognized by its host and listen
-address, and gets its old numbers back. A number stays reserved for as long as its Node exists.
+Simulated nodes are numbered, and the registry records which control plane runs which numbers. A restarted
+control plane, recognized by its host and listen address, gets its old numbers back.
 """
 
 import math
@@ -26,17 +25,16 @@ LIVENESS_KEY_PREFIX: Final = b"/kube-actors/alive/"
 its identity.
 """
 IN_STORE_PROCESS: Final = "store"
-"""Identifies the control plane that runs in the same process as the store. Others are identified by host and
-address.
-"""
+"""Used instead of a host and address to identify the control plane that runs in the store's own process."""
 _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
-    """A registered control plane. ``process`` identifies its OS process. ``predecessors`` holds the
-    identities of the control planes that it replaced, newest first.
+    """A registered control plane.
 
-    ``nodes`` holds its node numbers as inclusive (first, last) ranges.
+    - ``process``: identifies its OS process.
+    - ``predecessors``: the identities of the control planes that it replaced, newest first.
+    - ``nodes``: the numbers of its simulated nodes, as inclusive ranges.
     """
 
     identity: str
@@ -74,11 +72,11 @@ def add_control_plane(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlaneRegistration, ...]:
-    """Returns the list of control planes with ``new`` added in place of its predecessor ``before``. Stopped
-    control planes that have no Nodes left are removed.
+    """Returns the control planes with ``before`` replaced by ``new``. Stopped control planes without Nodes
+    are dropped.
 
-    ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers of the
-    simulated nodes whose Node object exists.
+    ``alive`` holds the identities of the running control planes, and ``existing`` the numbers of the existing
+    Nodes.
     """
     others = []
     for each in table:
@@ -145,8 +143,8 @@ class ControlPlaneRegistry:
         return None
 
     async def _has_exited(self, other: ControlPlaneRegistration, own_process: str) -> bool:
-        """Returns whether another control plane has exited. On the same host, this checks its OS process. For
-        another host, it waits to see whether the control plane renews its liveness key or lets it expire.
+        """Returns whether another control plane has exited. If its OS process cannot be checked, waits until
+        its liveness key in the store is renewed or expires.
         """
         ended, is_here = has_process_exited(other.process), other.process == own_process != ""
         if ended is not None and not is_here:

@@ -62,8 +62,8 @@ class BodyReader:
     ) -> Any:
         """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object being replaced. The new object may exceed a size limit that the
-        stored object already exceeds.
+        ``stored`` is the JSON of the object being replaced. A size limit is waived if ``stored`` already
+        exceeds it.
         """
         mode = field_validation or serializer.WARN
         body = data
@@ -104,8 +104,8 @@ class BodyReader:
         return await offload(partial(_decode_delete_options, data))
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
-        """Returns the body as a Patch. Large YAML is converted here in a thread, because parsing it later
-        would block the event loop.
+        """Returns the body as a Patch. Large YAML is parsed in a thread, so that it does not block the event
+        loop.
 
         Raises ApiError 400, 413 or 415.
         """

@@ -103,8 +103,8 @@ def _cbor_to_json(data: bytes) -> bytes:
 
 class _JsonTreeBuilder:
     def __init__(self) -> None:
-        # This is only a rough limit. The exact check runs later on the JSON, and counts the values of three
-        # parts separately: metadata, managedFields and the rest.
+        # A rough limit. The later, exact check allows MAX_VALUES each for metadata, managedFields and the
+        # rest of the object.
         self._values_left = 3 * MAX_VALUES
 
     def build(self, value: Any) -> Any:

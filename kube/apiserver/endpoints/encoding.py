@@ -48,13 +48,13 @@ _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _MAX_SPLITTABLE_KEY_LENGTH: Final = 100
-"""A field with a longer name than this is converted to YAML in one piece, because YAML writes long keys in a
-different syntax.
+"""A field is not split into batches if its name is longer than this, because YAML has a different syntax for
+long keys.
 """
 _YAML_BATCH_BYTES: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
 _PROTOBUF_BYTES_PER_COST_UNIT: Final = 2
-"""Used to estimate the CPU cost of converting JSON to protobuf: the JSON's size is divided by this number."""
+"""Converting this many bytes of JSON to protobuf counts as one unit of CPU work."""
 _PROTOBUF_BATCH_BYTES: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
 _DEFAULT_ITEM_SIZE: Final = 4 * 1024
@@ -281,8 +281,8 @@ def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
 def _encode_protobuf_list(
     head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
-    """Yields a protobuf list in chunks. The encoding starts with the total size, so all items must be encoded
-    first. Meanwhile, this yields empty chunks to let other tasks run.
+    """Yields a protobuf list in chunks. The output starts with the total size, so the chunks are empty until
+    all items have been encoded.
     """
     made: dict[int, bytes] = {}
 
@@ -331,9 +331,7 @@ def _coalesce_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def type_meta_prefix(resource: Resource) -> bytes:
-    """Returns the start of an object's JSON: the opening brace, kind and apiVersion. Items of a list omit the
-    kind and apiVersion.
-    """
+    """Returns the start of an object's JSON: the opening brace, kind and apiVersion."""
     return b'{"kind":%b,"apiVersion":%b,' % (encode(resource.kind), encode(resource.api_version))
 
 

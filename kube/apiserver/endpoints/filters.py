@@ -89,8 +89,8 @@ _NO_CREDENTIAL_HINT: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""Tells a user who sent no credentials how to get them. The hint goes in the error's details, because clients
-expect the message itself to match upstream's exactly.
+"""Tells a user how to get credentials. This goes in the error's details, because the error's message must
+match upstream's exactly.
 """
 
 

@@ -1,9 +1,12 @@
-"""Impersonation: a user makes a request as another user.
+"""Impersonation: a user makes a request as another user (KEP-5284, and the "User Impersonation"
+documentation).
 
-The caller needs permission to impersonate the username, each group, the UID and each extra value. With the
-legacy verb `impersonate`, nothing more is needed. Constrained impersonation uses a verb such as
-`impersonate:user-info` instead, and also needs permission for the request itself, such as
-`impersonate-on:user-info:list`. The behavior follows the "User Impersonation" documentation and KEP-5284.
+The caller needs permission to impersonate the username, each group, the UID and each extra value. There are
+two forms:
+
+- Legacy impersonation checks the verb `impersonate`.
+- Constrained impersonation checks a verb such as `impersonate:user-info`. It also checks the request itself,
+  with a verb such as `impersonate-on:user-info:list`.
 """
 
 from collections.abc import Callable, Iterator
@@ -48,8 +51,8 @@ class ImpersonationResult(Struct, frozen=True):
 
 
 class _ImpersonationMode(Struct, frozen=True):
-    """One way to authorize impersonation, with its own RBAC `verb`. A named mode is a form of constrained
-    impersonation (KEP-5284). An empty name means legacy impersonation.
+    """One way to authorize impersonation. ``name`` is a constrained impersonation mode (KEP-5284), or "" for
+    legacy impersonation.
     """
 
     name: str
@@ -157,8 +160,8 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    # Keep only the keys of the caller's `extra` attributes. The values differ per pod, but all pods of a
-    # service account must get the same authorization decision.
+    # Hide the values of the caller's `extra` attributes, so that all pods of a service account get the same
+    # authorization decision.
     if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED_NODE_KEYS_EXTRA: tuple(sorted(caller.extra))})
     if mode.name:

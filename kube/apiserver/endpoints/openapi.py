@@ -43,7 +43,7 @@ class OpenAPIHandler:
         self._extensions = extensions
         self._making_v2 = asyncio.Lock()
         self._making_v3 = asyncio.Lock()
-        """The v2 document takes seconds to build, so v3 documents have their own lock and don't wait for it."""
+        """A separate lock, so that v3 requests do not wait for the slow build of the v2 document."""
 
     def serve(self, request: HttpRequest) -> HttpResponse | Later | None:
         """Returns the response, or None if the path is not an OpenAPI path. Raises ApiError 406."""

@@ -159,8 +159,8 @@ class ResourceRequestHandler:
     async def _get_stored_json(self, info: RequestInfo, route: ResourceRoute, user: UserInfo) -> bytes:
         """Returns the stored JSON of the object being updated, or b"" if it does not exist.
 
-        This read skips authorization, because the JSON is never sent to the client. It is only measured, so
-        that an object that already exceeds the size limits can still be updated.
+        This read skips authorization, because the JSON is used only for size checks and is never sent to the
+        client.
         """
         call = replace(_build_backend_request(info, route, NO_OPTIONS, None), verb="get")
         try:

@@ -144,9 +144,7 @@ class WatchFrameEncoder:
             kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
         self._key = intern(f"{kind} {wrapped} {transcode is None}")
         self.shared = self._key if chunked and not self._first else None
-        """The key under which watches with the same format share encoded event batches, or None if this watch
-        shares none.
-        """
+        """The cache key for sharing encoded events with other watches of the same format. None disables sharing."""
 
     def encode_batch(self, events: list[StoredEvent]) -> _EncodedEventBatch:
         """Encodes as many leading events as fit in one write, but at least one."""
@@ -187,9 +185,8 @@ class WatchFrameEncoder:
 class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    Each round flushes every stream that has pending events, over several event loop iterations if necessary.
-    Before the next round, the flusher pauses for as long as the last one took, up to a limit. The events that
-    accumulate meanwhile need only one write per stream.
+    Streams are flushed in rounds. After a slow round, the flusher pauses for about as long as the round took,
+    up to a limit.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
@@ -201,9 +198,7 @@ class WatchFlusher:
         self._scheduled = False
         self._spent = 0.0
         self._last: dict[str, _EncodedEventBatch] = {}
-        """The most recently encoded event batch for each format. Other streams that have the same events in
-        this round reuse it.
-        """
+        """The last encoded event batch of each format, kept so that other streams can reuse it."""
 
     def schedule(self, stream: "WatchStream") -> None:
         """Queues the stream for the next flush round."""
@@ -215,8 +210,8 @@ class WatchFlusher:
     def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be sent before the response to this request.
 
-        This matters when a Namespace is created. Otherwise the client could create objects in it before
-        operators have seen the Namespace, and some operators, such as Kueue, ignore such objects.
+        Operators must see a new Namespace before the client creates objects in it. Otherwise some, such as
+        Kueue, ignore those objects.
         """
         return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
@@ -271,10 +266,9 @@ class WatchFlusher:
 
 
 class WatchStream:
-    """Receives the events of one watch and writes them to its HTTP client.
+    """Queues the events of one watch and writes them to its HTTP client.
 
-    Events that arrive before the HTTP stream opens are queued. If the client disconnects or the server stops,
-    the watch is cancelled. If the watch closes, its error, if any, is sent and the HTTP stream ends.
+    The watch and the HTTP stream end together. If the watch fails, the client receives the error first.
     """
 
     def __init__(self, frames: WatchFrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:

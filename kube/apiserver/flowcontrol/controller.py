@@ -3,9 +3,8 @@
 
 The configuration is read from the server's watch caches and reloaded when they change.
 
-Seats alone cannot limit CPU load: a GET runs to completion without yielding, so GETs never hold seats at the
-same time. Each priority level therefore also has a limit on the work done per event loop iteration. Requests
-over that limit are queued as if no seat were free.
+Seats alone cannot limit CPU load, because GETs never yield and so never run concurrently. Each priority level
+therefore also has a work limit per event loop iteration. Requests over that limit are queued.
 """
 
 import asyncio
@@ -43,8 +42,8 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A priority level is overloaded once its requests have had to queue for this many seconds in a row. This is
-measured in CPU time, so that waiting for a slow webhook does not count.
+"""A priority level is overloaded after this many seconds of continuous queuing. Only CPU time counts, not
+time spent waiting for a webhook.
 """
 _OVERLOAD_RESET_SECONDS: Final = 1.0
 """A burst or overload ends when no request has been queued for this long."""
@@ -164,8 +163,8 @@ class FlowController:
         return waiter
 
     def count_chunks_toward_work_limit(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """Yields the chunks of a long response, and counts each toward the priority level's work limit. The
-        request holds no seat while it sends them, because a stalled client would keep the seat forever.
+        """Yields the chunks of a long response, and counts each toward the priority level's work limit. Seats
+        are not used for this, because a stalled client would hold its seat forever.
         """
         for piece in pieces:
             if not flow.level.exempt:

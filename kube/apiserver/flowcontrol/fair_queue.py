@@ -1,8 +1,8 @@
 """Fair queuing for the requests of one priority level that are waiting for a seat.
 
-Shuffle sharding gives each flow a few queues (its hand), and a request joins the shortest of them. A busy
-flow therefore delays only the few flows with the same hand. Queues are served by start-time fair queuing: the
-queue that has received the least service goes first.
+Shuffle sharding assigns each flow a few queues (its hand), so that a busy flow delays few other flows. A
+request joins the shortest queue of its flow. The queue whose requests have run for the least time is served
+first (start-time fair queuing).
 """
 
 import asyncio
@@ -20,8 +20,8 @@ class _RequestQueue:
     def __init__(self, service: float) -> None:
         self.requests: deque[QueuedRequest] = deque()
         self.service = service
-        """The total time in seconds that this queue's requests have run. A new queue starts with the value of
-        the most recently served queue, so that it gets no unfair advantage.
+        """The total run time of this queue's requests, in seconds. For fairness, a new queue starts at the
+        total of the last served queue instead of at zero.
         """
 
 

@@ -59,13 +59,13 @@ class PriorityLevel:
         self.steps = 0
         """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
         self.pieces = 0
-        """The number of response chunks sent in this event loop iteration. Each chunk reduces the work that
-        this priority level may do in the next iteration.
+        """The number of response chunks sent in this event loop iteration. They count toward the next
+        iteration's work limit.
         """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The process's CPU time when requests last began to queue at this level, after a period without queuing."""
+        """The process's CPU time at the start of the current period of queuing."""
 
 
 class SeatAllocator:
@@ -130,8 +130,8 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def reset_work_and_admit_waiters(self) -> bool:
-        """Starts a new event loop iteration: resets each priority level's work counter and admits queued
-        requests. Returns whether any counter is above zero afterwards.
+        """Resets each priority level's work counter for a new event loop iteration, and admits queued
+        requests. Returns whether the next iteration needs a reset too.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

@@ -36,19 +36,17 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
-    """Compresses the data as a self-contained gzip member, so that an idle stream needs no compressor in
-    memory.
+    """Returns the data as a self-contained gzip member, so that an idle stream needs no compressor in memory.
 
-    Small data is wrapped without compression. So is very large data, because compressing it would block the
-    event loop.
+    Only medium-sized data is actually compressed. Compressing very large data would block the event loop.
     """
     packer = zlib.compressobj(
         _LEVEL if GZIP_THRESHOLD_BYTES < len(data) <= 2 * _CHUNK_BYTES else 0,
         zlib.DEFLATED,
         _GZIP_WINDOW_BITS,
     )
-    # Flush before finishing, so that the last gzip block contains no data. Go clients would not see data in
-    # that block until the server's next write.
+    # Flush first, so that the final gzip block is empty. Go clients do not return data from a final block
+    # until more bytes arrive.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

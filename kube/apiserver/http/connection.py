@@ -59,7 +59,9 @@ shrinks after a large write. Much lower limits slow down watches.
 """
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
-"""How long to keep reading after the last response. Closing a socket with unread data would discard that response."""
+"""How long to keep reading before closing. If a socket is closed with unread data, the client can lose the
+last response.
+"""
 
 
 class SharedHttpServerState:
@@ -93,8 +95,8 @@ class Connection(asyncio.Protocol):
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
         self._head_to_reparse = b""
-        """The headers of a request that asked for an unsupported protocol upgrade, with `Upgrade` removed.
-        They are parsed again as an ordinary request.
+        """If a request asks for an unsupported upgrade, this holds its headers without `Upgrade`, to be
+        parsed again.
         """
         self._is_http_1_0: bool | None = None
         """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
@@ -169,8 +171,8 @@ class Connection(asyncio.Protocol):
             self._head_timer = self._loop.call_later(HEAD_SECONDS, self.close)
 
     def eof_received(self) -> bool | None:
-        """If the client half-closes in the middle of a request body, keeps the connection open to send a
-        response. A TLS connection cannot stay half-open, and is closed.
+        """Keeps the connection open for a response if the client half-closes during a request body. This is
+        not possible with TLS.
         """
         if self._upgraded_protocol is not None:
             return self._upgraded_protocol.eof_received()
@@ -309,8 +311,8 @@ class Connection(asyncio.Protocol):
         self._wake_request_worker()
 
     def _reject_malformed_request(self, status: HTTPStatus) -> None:
-        """Sends an error for a malformed request. If an earlier response is still pending, the connection
-        just closes after that response.
+        """Stops reading after a malformed request. Sends an error response unless an earlier response is
+        still pending.
         """
         if self._parser is None:
             return
@@ -438,8 +440,8 @@ class Connection(asyncio.Protocol):
     async def _send_async_body(
         self, request: HttpRequest, response: HttpResponse, pieces: AsyncGenerator[bytes, None]
     ) -> None:
-        """Streams chunks as they are produced. If the source fails the connection is aborted, and if the
-        client disconnects the source is closed.
+        """Streams chunks as they are produced. Aborts the connection if ``pieces`` raises ConnectionError.
+        Closes ``pieces`` if the client disconnects.
         """
         async with contextlib.aclosing(pieces):
             if self._transport is None:

@@ -169,9 +169,7 @@ class _ResponseParser:
 async def _stream_body(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, received: _ResponseParser
 ) -> AsyncGenerator[bytes, None]:
-    """Yields the response body as it arrives, after one empty chunk that lets the caller start the generator.
-    Raises ConnectionError if the body is truncated.
-    """
+    """Yields an empty chunk, then the response body as it arrives. Raises ConnectionError if the body is truncated."""
     try:
         yield b""
         while True:

@@ -19,8 +19,8 @@ from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
 MAX_REQUEST_TARGET_BYTES: Final = 256 * 1024
-"""The maximum size of a URL's path and query, in bytes. It is twice the limit of a command-line argument,
-which leaves room for long kubectl selectors.
+"""The maximum size of a URL's path and query, in bytes. It leaves room for the longest selector that fits on
+a kubectl command line.
 """
 
 _MAX_TARGET_BYTES_ON_LOOP: Final = 8 * 1024
@@ -73,11 +73,10 @@ class ConnectionDroppedError(ConnectionFailedError):
 
 
 class HttpRequest:
-    """An HTTP request. Its handler starts once the headers are complete, while the body may still be
-    arriving.
+    """An HTTP request. Its body may still be arriving when the handler starts.
 
-    Its strings contain no surrogates, so they are safe to log, store and encode. In the raw target, non-UTF-8
-    bytes are percent-encoded. In the path, query and headers, they become U+FFFD, as in Go's JSON.
+    Its strings are always valid Unicode, so they are safe to log and store. Non-UTF-8 bytes are
+    percent-encoded in ``target``, and replaced with U+FFFD in the path, query and headers.
     """
 
     originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
@@ -183,16 +182,13 @@ class HttpRequest:
 
 
 class HttpResponse:
-    """An HTTP response. If the body is an iterator, its chunks are sent as they are produced.
+    """An HTTP response.
 
-    An async generator body may run indefinitely. It is closed when the client disconnects, and may raise
-    ConnectionError to abort the response.
-
-    Leave the content type empty if there is no body. On a 304, a content type would overwrite the one in the
-    client's cache.
-
-    ``document`` is the API object in the body. The audit log records it as JSON regardless of the body's
-    format.
+    - ``body``: an iterator is streamed. An async generator is closed when the client disconnects, and may
+      raise ConnectionError to abort the response.
+    - ``content_type``: must be empty if there is no body, or a 304 would overwrite the type in the client's
+      cache.
+    - ``document``: the API object in the body, for the audit log.
     """
 
     __slots__ = ("body", "content_type", "document", "headers", "status")

@@ -40,10 +40,10 @@ def create_server_context(pair: "KeyPair | None", client_ca: bytes) -> ssl.SSLCo
 
 
 def skip_client_cert_date_check(context: ssl.SSLContext) -> None:
-    """Makes the TLS handshake accept expired client certificates, so that the authenticator checks their
-    dates instead. Such a client then gets a 401, or can authenticate with a token.
+    """Makes the TLS handshake accept expired client certificates, so that the client gets a 401 or can use a
+    token instead.
 
-    Do not use this with intermediate CAs, because nothing would check their dates.
+    Do not use this with intermediate CAs, because the authenticator does not check their dates.
     """
     context.verify_flags |= _NO_CHECK_TIME
 

@@ -69,10 +69,10 @@ def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
 async def stream_over_websocket(
     connection: UpgradableConnection, request: HttpRequest, response: HttpStream
 ) -> None:
-    """Sends each frame of the stream as a WebSocket text message. Like upstream, it ignores messages from the
-    client.
+    """Sends each frame of the stream as a WebSocket text message, and ignores incoming messages, as upstream
+    does.
 
-    If the client offers exactly one subprotocol, the server accepts it, because browsers fail otherwise.
+    If the client offers exactly one subprotocol, it is accepted, because browsers require that.
     """
     offered = request.header("Sec-WebSocket-Protocol").strip()
     messages = _WebSocketWriter(connection)

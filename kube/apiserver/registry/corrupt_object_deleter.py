@@ -16,19 +16,19 @@ from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, 
 
 UNSAFE_DELETE_OPTION_PATH: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
 UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
-"""The verb that the user must be authorized for, in addition to `delete`, to use this option."""
+"""The verb that a user needs, besides `delete`, to delete an undecodable object."""
 
 
 class CorruptObjectDeleter(ObjectDeleter):
-    """Deletes a stored object that cannot be decoded. It is not deleted if it changed after it was checked.
-    ``self.object`` is always None.
+    """Deletes a stored object that cannot be decoded, unless it changes in the meantime. ``self.object`` is
+    always None.
     """
 
     _revision = 0
 
     async def plan_next_deletion_action(self) -> bool:
-        """Confirms that the object is undecodable. Raises ApiError 409 if it is not, 404 if it does not
-        exist, or 422 for conflicting options.
+        """Confirms that the object is corrupt. Raises ApiError 409 if it can be decoded, 404 if it is
+        missing, or 422 for conflicting options.
         """
         if self.outcome is not None:
             return False

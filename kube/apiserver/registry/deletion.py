@@ -28,13 +28,12 @@ FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
 class NextDeletionAction(msgspec.Struct, frozen=True):
-    """The next step of a deletion. ``options`` are the delete options, with the effective grace period.
-    ``step`` is one of:
+    """The next step of a deletion. ``options`` includes the effective grace period. ``step`` is one of:
 
     - ``remove``: remove the object from storage.
-    - ``mark``: store ``object``, which is marked for deletion. If ``keeps`` is set, it must then wait for
-      finalizers or its grace period.
-    - ``wait``: the object is already marked, and this request does not shorten its grace period.
+    - ``mark``: store ``object`` with its deletionTimestamp. ``keeps`` means that finalizers or a grace period
+      delay the removal.
+    - ``wait``: do nothing, because the object is already being deleted.
     """
 
     step: Literal["remove", "mark", "wait"]

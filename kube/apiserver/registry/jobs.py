@@ -53,8 +53,7 @@ class JobStrategy(Strategy):
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        # If the Job had no labels, defaulting made it share its template's label dict. The `is` check detects
-        # this.
+        # Defaulting gives an unlabeled Job the same dict object as its template, hence the `is` check.
         has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:

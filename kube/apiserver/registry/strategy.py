@@ -158,11 +158,10 @@ class Strategy:
     def prepend_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """Returns the generic metadata errors, followed by the kind-specific errors in ``faults``. As in
-        upstream, a metadata error may appear twice.
+        """Returns the generic metadata errors, followed by ``faults``. As in upstream, an error may appear
+        twice.
 
-        Many kinds do not validate finalizers, so this is called whenever finalizers change, even if
-        ``faults`` is empty.
+        Call this whenever finalizers change, because many kinds do not validate finalizers themselves.
         """
         if (ctx.resource.group, self.resource.kind) in _KINDS_WITHOUT_METADATA_CHECK:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
@@ -176,15 +175,15 @@ class Strategy:
     ) -> list[FieldError]:
         """Returns the validation errors that should reject the update.
 
-        An object imported from a cluster dump may already be invalid. Its existing errors must not block
-        status updates or finalizer removal, or its namespace could never be deleted. For custom resources,
-        all errors are returned, because validation ratcheting already handles this case.
+        Errors that the old object already had do not block status updates or finalizer removal. Otherwise an
+        invalid imported object could never be deleted. Custom resources rely on validation ratcheting
+        instead.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        # Ignore errors about observedGeneration if the stored generation is negative, because controllers
-        # just copy that invalid value.
+        # Controllers copy even an invalid (negative) generation to observedGeneration, so ignore errors about
+        # that field.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.prepend_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)

@@ -34,8 +34,8 @@ class Codec:
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
-        """Returns the object's JSON. The bytes are copied to their exact size, because the encoder allocates
-        up to 50% more than it needs.
+        """Returns the object's JSON. It is copied out of a buffer, because the encoder's own result would
+        waste up to 50% memory.
         """
         # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:

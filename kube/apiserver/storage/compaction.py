@@ -1,8 +1,7 @@
-"""Compaction of the store's history, by age and by size (k8s.io/apiserver/pkg/storage/etcd3/compact.go).
+"""Compacts the store's history (k8s.io/apiserver/pkg/storage/etcd3/compact.go).
 
-There are two triggers. Periodic compaction drops the revisions that are more than one interval old. API
-servers that share a store all do this, which is harmless. Compaction by size drops the oldest revisions when
-an in-process store's history exceeds its memory limit.
+- By age: revisions older than one interval are dropped. It is harmless if several API servers do this.
+- By size: the oldest revisions are dropped when an in-process store's history exceeds its memory limit.
 """
 
 import asyncio
@@ -52,8 +51,8 @@ class StoreCompactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Runs compaction until cancelled. Store errors are logged, and the next check retries.
 
-        The caller may set ``grown`` after writing much data, which triggers a check. With that event, a small
-        history is not polled for its size.
+        Setting the optional ``grown`` event triggers a size check. This replaces polling while the history is
+        small.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:

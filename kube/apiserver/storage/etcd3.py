@@ -54,8 +54,7 @@ PAGE: Final = items_per_time_slice(DECODE_COST)
 
 
 class Etcd3Storage:
-    """Storage for one resource, which owns all keys under ``prefix`` (ending in a slash). ``encryption``
-    encrypts the values.
+    """Stores the objects of one resource under the key ``prefix``, which ends in a slash.
 
     ``peek`` returns the watch cache's entry for a key, or None.
     """
@@ -153,7 +152,7 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        # the watch cache has not seen this write yet, or it would have set the revision
+        # Set the revision, unless the watch cache has already done so.
         if not entry.revision:
             entry.set_revision(result.revision)
         return entry

@@ -27,8 +27,8 @@ BOOKMARK_SECONDS: Final = 60.0
 class StorageFactory:
     """Creates the per-resource storage objects of an API server and owns their background tasks.
 
-    If there are more than ``max_events`` Events, the oldest are deleted before their one-hour TTL expires.
-    ``encryption`` returns the transformer for a storage group and plural.
+    - ``max_events``: the number of Events above which the oldest are deleted early.
+    - ``encryption``: returns the transformer for an API group and resource.
     """
 
     def __init__(

@@ -85,9 +85,8 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
     def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
         """Sets the revision once the write has committed. Later calls do not change it.
 
-        The object's resourceVersion is set in place, which is safe because no other code uses the object
-        before the commit. ``stored`` is the store's record of the write. To save memory, this entry refers to
-        that record instead of keeping its own key and value, where possible.
+        Mutating the object is safe, because it is not shared before the commit. Pass the store's record as
+        ``stored`` to avoid keeping a second copy of the key and value.
         """
         if not self.revision:
             self.revision = revision
@@ -113,10 +112,10 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns the object's JSON in three chunks: the stored bytes before the resourceVersion, the
-        resourceVersion, and the rest. Chunks avoid keeping a second copy of each object in memory.
+        """Returns the object's JSON as three chunks, which avoids copying the stored bytes to insert the
+        resourceVersion.
 
-        The first ``start`` bytes are omitted. They must not extend beyond the leading kind and apiVersion.
+        ``start`` is the number of leading bytes to skip. At most the kind and apiVersion may be skipped.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -179,9 +178,10 @@ class EventSink(Protocol):
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
-    ``namespace`` and ``name`` restrict the storage key, and the predicate ``matches`` checks all other
-    conditions. ``index`` is one of those conditions as a (field, value) pair. If the cache looks that pair up
-    in an index, it only needs to check the remaining conditions, ``residual``.
+    - ``namespace``, ``name``: restrict the storage key.
+    - ``matches``: checks all other conditions.
+    - ``index``: a (field, value) condition that the cache can look up in an index.
+    - ``residual``: like ``matches``, but without the ``index`` condition.
     """
 
     namespace: str = ""
@@ -192,9 +192,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
     shard: str = ""
-    """The request's shard selector as a normalized string, which the list response repeats. ``matches`` does
-    the filtering.
-    """
+    """The normalized shard selector. It is only echoed in the list response, and is not used for filtering."""
 
     @property
     def selects_whole_namespace(self) -> bool:

@@ -1,8 +1,8 @@
-"""Leases for objects that expire (Events): many objects share one lease of the store.
+"""Attaches objects with a TTL (Events) to shared etcd leases
+(k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go).
 
-The rules follow k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may outlive its TTL by 5%, up
-to one minute. Unlike upstream, this server limits the number of objects with a TTL. If there are too many, it
-revokes the oldest lease early, which deletes that lease's objects.
+An object may outlive its TTL by 5%, up to one minute. Unlike upstream, this server deletes the oldest objects
+early if there are too many, by revoking their lease.
 """
 
 import asyncio
@@ -27,8 +27,8 @@ MAX_OBJECTS_WITH_TTL: Final = 50_000
 
 
 class _GrantedLease(msgspec.Struct):
-    """A lease that the store has granted. ``objects`` is the number of attached keys. It is an estimate,
-    based on the number of writes, until ``counted`` is True.
+    """A lease that the store has granted. ``objects`` is the number of attached keys, which is only an
+    estimate until ``counted`` is True.
     """
 
     id: int

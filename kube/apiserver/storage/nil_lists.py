@@ -1,7 +1,5 @@
-"""Handles the empty lists and zero timestamps that upstream serializes as null.
-
-Upstream returns null for a stored empty list whose field lacks `omitempty`, and so does this server. A zero
-timestamp is stored only if a client has set it.
+"""Handles the empty lists and zero timestamps that upstream serializes as null. For lists, this affects the
+fields without `omitempty`.
 
 Fields are matched by their full path, because free-form JSON may contain keys with the same names.
 """

@@ -175,8 +175,8 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            # The store is unavailable. Return False so that the cache restarts: the restart waits for the
-            # store and logs the outage.
+            # The store is unavailable. Let the cache restart, because a restart waits for the store and logs
+            # the outage.
             return False
         return False
 

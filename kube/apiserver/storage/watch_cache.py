@@ -21,9 +21,7 @@ MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
 """The maximum number of events in the history. A watch that starts earlier reads the store's history."""
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The limit on the total stored size of the objects in the history. Their decoded forms use at least as much
-additional memory.
-"""
+"""The size limit of the history, in stored bytes. Its actual memory use is at least twice that."""
 HISTORY_MAX_AGE_SECONDS: Final = 75.0
 """Events older than this are dropped from the history, unless it is already small (upstream's eventFreshDuration)."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
@@ -126,12 +124,11 @@ class LazyWatchEventsForChange(Struct, eq=False):
 
 
 class WatchCache:
-    """Holds the objects of one resource as of ``revision``, and the history of changes since the older
-    revision ``floor``.
+    """Holds the objects of one resource at ``revision``, and the changes since revision ``floor``.
 
-    ``fields`` maps each indexed field to a function that reads it from an object. ``prefix`` is the
-    resource's key prefix and ends in a slash. The rest of a key is ``namespace/name``, or ``name`` for
-    cluster-scoped resources.
+    - ``prefix``: the resource's key prefix, ending in a slash. It is followed by ``namespace/name`` or
+      ``name``.
+    - ``fields``: maps each indexed field to its getter.
     """
 
     def __init__(

@@ -1,8 +1,7 @@
-"""The watchers of one watch cache, indexed by the objects that they can select.
+"""The watchers of one watch cache, indexed so that an event is checked only against those that it could
+match.
 
-Each watcher is registered under one index key: an object's key, a field value, a namespace, or ``ANY``. An
-event is only checked against the watchers under matching keys. A pod event thus skips the watchers of all
-other nodes.
+For example, a pod event skips the watchers that select the pods of other nodes.
 """
 
 from collections import defaultdict
@@ -26,9 +25,7 @@ ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[LazyWatchEventsForChange, bool, bool]
-"""One change to an object: (its watch events, whether the object matched an index key before, whether it
-matches now).
-"""
+"""A tuple of (the change's watch events, whether the old object matched the index key, whether the new one does)."""
 
 
 class Watcher:

@@ -154,8 +154,8 @@ class Faults:
     async def disturb(
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
-        """Sends a request, injecting the faults of all rules that apply to it. Rules are checked in order.
-        Their delays add up, and the first one that injects an error ends the check.
+        """Sends a request, injecting the faults of the matching rules in order. Delays add up. Rules after
+        the first injected error are skipped.
         """
         delay = 0.0
         for rule in self:

@@ -35,9 +35,7 @@ async def send_with_injected_fault(
     send: Callable[[], Awaitable[T]],
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> T:
-    """Sends a request, injecting the fault. If the request is really executed and fails, that error is raised
-    instead of the injected one.
-    """
+    """Sends a request, injecting the fault. A real error from ``send`` takes precedence over the injected one."""
     if fault.delay:
         await sleep(fault.delay)
     if fault.error is None:

@@ -51,10 +51,9 @@ webhook timeout.
 
 
 class WebhookClient:
-    """Sends requests to external servers. Clients' credentials are never forwarded.
+    """Sends requests to external servers, without forwarding the credentials of API clients.
 
-    For an untrusted target (``Target.is_guarded``), the client checks that the resolved IP address is
-    allowed, and connects to exactly that address. aiohttp is imported on the first request.
+    For an untrusted target (``Target.is_guarded``), it connects only to an IP address that it has checked.
     """
 
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:

@@ -50,9 +50,8 @@ class Target(Struct, frozen=True, kw_only=True):
     headers: tuple[tuple[str, str], ...] = ()
     """Headers to send with every request, such as credentials for this server."""
     is_guarded: bool = True
-    """Whether the address is untrusted, because a cluster user may have chosen it. Addresses from the
-    administrator's flags or files are trusted. Only trusted addresses may use plain HTTP, local IPs,
-    redirects and the proxy from the environment.
+    """Whether the target is untrusted, because it comes from an API object rather than the administrator's
+    configuration. If so, its resolved IP is checked, and plain HTTP, redirects and proxies are not allowed.
     """
 
     @property

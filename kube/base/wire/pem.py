@@ -83,9 +83,8 @@ def _format_block(label: str, body: str) -> str:
 
 
 def allow_go_compatible_cert_chains(context: ssl.SSLContext) -> ssl.SSLContext:
-    """Makes a context accept the same certificate chains as Go. Any trusted certificate, even an
-    intermediate, can be the root of a chain. CAs may lack the RFC 5280 extensions that Python requires since
-    3.13.
+    """Makes a context accept the same certificate chains as Go: it allows an intermediate CA as the root, and
+    turns off Python 3.13's strict RFC 5280 checks.
     """
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT

@@ -97,9 +97,7 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _SET_LOOKUP_TYPES: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""Maps the element type of a constant list to the types of `x` that can equal an element. `x in [...]` uses a
-Python set only for these element types.
-"""
+"""For a set lookup of `x in [...]`: maps each supported element type to the types of `x` that can equal it."""
 
 
 def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
@@ -151,8 +149,8 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
 
 
 def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `+` for lists and dynamic types. Its CEL cost is only 1, even for long lists. To bound the
-    running time, the result's length is charged to a separate work budget.
+    """Plans `+` for lists and dynamic types. CEL charges only 1 for it, so long results are charged to a
+    separate work budget.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None

@@ -22,8 +22,8 @@ _FIRST_OPERAND_KINDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""Maps each operator to the kinds of value that are valid as its first operand. This only affects the "no
-such overload" error, which omits the operator's name if the first operand was valid.
+"""Maps each operator to the kinds that its first operand may have. This only decides whether a "no such
+overload" error names the operator.
 """
 
 

@@ -24,8 +24,8 @@ _END_OF_ITERATION: Final = object()
 _LOOP_CONDITION_COSTS: Final = {"all": 2, "exists": 3}
 """The cost of the loop condition, which checks before each iteration whether the result is already decided."""
 _APPEND_COSTS: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
-"""The cost of adding one element to a macro's result, by kind of macro. Adding a literal to a list costs 2
-instead of 12.
+"""The CEL cost of adding one element to each kind of macro result. Appending a literal to a list is an
+exception and costs 2.
 """
 
 

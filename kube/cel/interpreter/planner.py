@@ -1,8 +1,7 @@
 """Compiles a type-checked syntax tree to Python closures.
 
-Evaluation has a cost budget. Constant costs are summed at compile time, and charged when a branch or loop
-iteration starts. All costs match cel-go: for example, a list of literals is free, and so are `a` and `b` in
-`c ? a : b` if they are variables.
+The closures charge the same evaluation costs as cel-go. Fixed costs are summed at compile time, and charged
+when a branch or loop iteration starts.
 """
 
 import operator

@@ -1,8 +1,10 @@
 """The compiled form of a syntax tree node: a closure that computes its value, and its cost.
 
-Each closure takes a frame: a list that holds the remaining cost budget, the remaining work budget and the
-variables. Costs match cel-go, which undercharges some slow operations, such as concatenating lists or
-comparing deep values. The separate work budget limits those.
+Each closure takes a frame, which is a list of:
+
+- the remaining cost budget, charged as in cel-go
+- the remaining work budget, which limits slow operations that cel-go undercharges, such as list concatenation
+- the variables
 """
 
 from collections.abc import Callable

@@ -70,8 +70,8 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Returns (number of replacements, number of unchanged characters), to estimate the size of the result of
-    `replace`. ``length`` is the length of the string, and ``found`` that of the substring to replace.
+    """Estimates (replacements, unchanged characters) for `replace`. ``length`` is the string's length, and
+    ``found`` is the search string's length.
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length

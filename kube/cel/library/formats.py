@@ -25,7 +25,7 @@ class NamedStringFormat:
     name: str
     check: Callable[[str], Sequence[str]]
     pattern_length: int
-    """Determines the CEL cost of this check, which is charged like matching a regular expression of this length."""
+    """The check has the same CEL cost as matching a regular expression of this length."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, NamedStringFormat) and self.name == other.name

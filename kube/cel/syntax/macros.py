@@ -231,9 +231,7 @@ _OPTIONAL_MACROS: Final = {("optMap", 2), ("optFlatMap", 2)}
 def _expand_optional_map(
     position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]
 ) -> syntax.Node:
-    """Expands `x.optMap(v, body)` or `optFlatMap`. The expansion evaluates `body` with `v` bound to
-    `x.value()` if `x` has a value, and gives `optional.none()` otherwise.
-    """
+    """Expands `x.optMap(v, body)` or `optFlatMap` to a conditional that evaluates `body` only if `x` has a value."""
     variable, body = arguments
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"

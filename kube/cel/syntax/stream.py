@@ -28,9 +28,7 @@ _EXPRESSION_START_TOKENS: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOK
 _TOKENS_AFTER_BRACKET: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
-"""The tokens that can follow a closing bracket. If the parser expects the bracket and finds one of these, it
-reports a missing bracket.
-"""
+"""The tokens that can follow a closing bracket. They are used to detect that a bracket is missing."""
 
 
 def format_expected_tokens(*more: str, start: Collection[str] = _EXPRESSION_START_TOKENS) -> str:

@@ -1,8 +1,7 @@
 """A journal file in etcd's data directory that passes an in-memory store from one process to the next.
 
-It holds a snapshot of all keys, followed by changes. Each change is written before it is acknowledged, so it
-survives SIGKILL, but nothing is fsynced. A durable store would be safer, but would slow down startup and
-every write.
+It holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. For speed, nothing
+is fsynced.
 """
 
 import fcntl
@@ -30,8 +29,8 @@ _LENGTH_BYTES: Final = 8
 
 
 class JournalRecord(msgspec.Struct, array_like=True):
-    """A journal record, which holds either a full snapshot or a batch of changes. A deleted key has version
-    0. ``time`` is read from the cluster's clock, which a test may have advanced.
+    """A full snapshot or a batch of changes. Deleted keys have version 0. ``time`` is the cluster's time,
+    which a test may have advanced.
     """
 
     time: float

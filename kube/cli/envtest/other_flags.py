@@ -1,7 +1,7 @@
 """The flags of kube-apiserver 1.33 to 1.37 that have no effect here.
 
-Each flag is listed with the value that describes what this server always does. The flag's type is inferred
-from that value. Any other value is either ignored with a warning or rejected.
+Each flag is listed with the one value that matches this server's behavior. Other values cause a warning or an
+error.
 """
 
 import re
@@ -71,8 +71,8 @@ FLAGS: Final = {
     for why, flags in (*_IGNORED_FLAGS_BY_REASON.items(), ("", _FIXED_VALUE_FLAGS))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to (value, reason). The value describes what this server always does. If there is a reason,
-any other value is ignored with a warning that gives it. Otherwise any other value is rejected.
+"""Maps each flag to (the only supported value, warning text). Other values get the warning, or are rejected
+if the text is empty.
 """
 
 

@@ -1,9 +1,9 @@
-"""The store that is shared by the two programs of ``kube envtest``, which stand in for ``kube-apiserver`` and
-``etcd``.
+"""The store shared by the ``kube-apiserver`` and ``etcd`` replacements of ``kube envtest``.
 
-One process owns the store at a time: the API server while it runs, and otherwise ``etcd``, once an etcd
-client connects. The owner writes the journal and serves the etcd API on a Unix socket. The ``etcd`` program
-proxies its clients to that socket.
+The API server owns the store while it runs. Otherwise ``etcd`` takes it when a client connects.
+
+The owner writes the journal and serves the etcd API on a Unix socket. ``etcd`` proxies its clients to that
+socket.
 """
 
 import asyncio

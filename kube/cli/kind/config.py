@@ -18,9 +18,7 @@ from kube.cri.network.node_network import NODE_CIDRS
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
 _NODE_CONFIG_DIRECTORIES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
-"""The directories that configure containerd, etcd and Kubernetes in a real kind node. Mounting files there
-does not configure a node here.
-"""
+"""The configuration directories of a real kind node. kube-actors does not read configuration that is mounted there."""
 _UNSUPPORTED_FIELD_ADVICE: Final = "leave it out, or use the real kind"
 
 

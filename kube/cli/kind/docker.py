@@ -1,6 +1,7 @@
-"""The ``docker`` wrapper that ``kube kind --skip-docker-build`` installs. It skips building an image that
-``--host-image`` replaces with a host program. The wrapper's first argument is the ``--host-image`` values as
-JSON.
+"""The ``docker`` wrapper that ``kube kind --skip-docker-build`` installs.
+
+It skips building the images named by ``--host-image``, whose values it receives as JSON in its first
+argument.
 """
 
 import json

@@ -1,5 +1,6 @@
-"""The ``kind`` replacement, with the commands, flags and messages of kind's pkg/cmd/kind. Its first argument
-is the options of ``kube kind`` as JSON.
+"""The ``kind`` replacement, with the commands, flags and messages of kind's pkg/cmd/kind.
+
+``kube kind`` passes its own options as JSON in the first argument.
 """
 
 import asyncio
@@ -109,7 +110,7 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    if cluster.directory.exists():  # otherwise a kubeconfig context of this name belongs to the real kind
+    if cluster.directory.exists():  # leave the real kind's kubeconfig entries alone
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_kubeconfig_entries(each, cluster.name)
 

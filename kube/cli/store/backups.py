@@ -152,8 +152,8 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class BackupSource(NamedTuple):
-    """A backup file that has not been read yet, and the options for reading it. A command can thus validate
-    its other arguments first.
+    """A backup file and the options for reading it. Reading is deferred, so that a command can validate its
+    other arguments first.
     """
 
     file: Path

@@ -135,8 +135,8 @@ async def run_member(flags: dict[str, Any]) -> None:
 
 
 class _StopSignalEvent(asyncio.Event):
-    """An event that is set by a stop signal. A signal during startup also cancels the startup, without an
-    error, because startup can wait a long time for other members.
+    """An event that a stop signal sets. The signal also cancels a startup in progress, which could otherwise
+    wait a long time for other members.
     """
 
     def __init__(self) -> None:
@@ -161,8 +161,8 @@ class _StopSignalEvent(asyncio.Event):
 
 
 class _MemberIdentity(NamedTuple):
-    """A member's identity. ``stored`` is true if the identity was read from the data directory. A member
-    without stored data starts from the Raft snapshot ``initial``.
+    """A store member's identity. ``stored`` is true if it was read from the data directory. Otherwise the
+    member starts from the Raft snapshot ``initial``.
     """
 
     cluster_id: int

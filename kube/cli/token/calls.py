@@ -107,8 +107,7 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # Overwrite the ConfigMap only if this command wrote it. This command writes JSON, whereas kubeadm
-        # writes YAML.
+        # Overwrite only our own JSON content, not the YAML that kubeadm writes.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 

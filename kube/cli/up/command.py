@@ -406,8 +406,8 @@ def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, 
 
 
 def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
-    """Returns the ``Cluster`` settings for starting from a snapshot file. Flags that the user set take
-    precedence over the snapshot's settings, but default values do not. Raises CommandError.
+    """Returns the ``Cluster`` settings for starting from a snapshot file. Only explicitly set flags override
+    the snapshot's settings. Raises CommandError.
     """
     from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # lazy import: only --from needs it
 

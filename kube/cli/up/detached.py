@@ -71,8 +71,8 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
 def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
     """Forwards the child's output until it reports its cluster name. Exits if the child exits first.
 
-    The child chooses and locks the name. If the parent did, another ``kube up`` could take the name while the
-    lock passes to the child.
+    The child reserves the name itself, because handing over the name's lock would race with another ``kube
+    up``.
     """
     assert process.stdout is not None
     with process.stdout:

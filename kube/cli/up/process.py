@@ -140,8 +140,8 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
 def _write_kubeconfigs(
     config: kubeconfig.Kubeconfig, path: Path, cluster: NamedCluster, *, merge: bool
 ) -> None:
-    """Writes the cluster's own kubeconfig file, and updates its entry in ~/.kube/config. With ``merge``, that
-    entry is added and becomes the current context. Raises CommandError.
+    """Writes the cluster's kubeconfig file and refreshes its entry in ~/.kube/config, if any. ``merge`` adds
+    that entry and makes it the current context. Raises CommandError.
     """
     try:
         kubeconfig.write(path.expanduser(), config)
@@ -161,11 +161,11 @@ def _write_kubeconfigs(
 
 
 def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
-    """Refreshes the cluster's entry in ~/.kube/config, if there is one, because an in-memory cluster gets a
-    new CA on each start. Raises KubeconfigError.
+    """Refreshes the cluster's entry in ~/.kube/config, if any, because the CA can change on each start.
+    Raises KubeconfigError.
 
-    An entry with a different server address may belong to a cluster on another machine. It is left unchanged,
-    and False is returned.
+    Returns False without writing if the entry has another server address, since it may belong to a different
+    cluster.
     """
     name = config.current_context
     try:

@@ -26,11 +26,11 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the cache has not seen yet. It is tracked by the object's UID, because a delete request
-    returns no resource version to wait for.
+    """A deletion that the cache has not seen yet. It is tracked by UID, because a delete returns no resource
+    version.
 
-    ``prefix`` is the resource's key prefix in the store. ``is_gone`` is False if the request may only have
-    set deletionTimestamp.
+    - ``prefix``: the resource's key prefix in the store.
+    - ``is_gone``: False if the object may still exist with a deletionTimestamp.
     """
 
     prefix: str
@@ -158,8 +158,9 @@ class WriteRecordingTransport:
 class ConsistencyStore:
     """Tracks, for each work queue key, the writes that the informer caches do not reflect yet.
 
-    ``caches`` holds the listers, keyed by each resource's storage prefix. ``skipped(prefix)`` is called when
-    a stale cache delays a key. ``wake(key)`` is called once the caches have caught up.
+    - ``caches``: the listers, by storage prefix.
+    - ``wake(key)``: called once the caches have caught up.
+    - ``skipped(prefix)``: called when a stale cache delays a key.
     """
 
     def __init__(

@@ -40,10 +40,11 @@ complete. It may be async, in which case each call is awaited before the next.
 
 
 class SharedInformer(Generic[T]):
-    """Caches all selected objects while ``run`` is running. An exception in a listener ends ``run``.
+    """Caches the selected objects and notifies listeners while ``run`` is running. An exception in a listener
+    ends ``run``.
 
-    If ``latest`` is true, the first list must return the server's latest state. If ``selection`` is None, the
-    subclass must call ``_set_list_watch_scope`` before running.
+    - ``selection``: if None, a subclass must call ``_set_list_watch_scope`` before ``run``.
+    - ``latest``: forbids a stale first list.
     """
 
     def __init__(
@@ -145,9 +146,7 @@ class SharedInformer(Generic[T]):
             await self._notify_listeners((change,))
 
     async def _dispatch(self, stream: ListWatch[T], message: ListWatchResultMessage | None) -> None:
-        """Passes a message's changes to all listeners. A listener that is added meanwhile first receives all
-        cached objects.
-        """
+        """Passes a message's changes to all listeners. New listeners first receive the cached objects."""
         await self._replay_to_new_listeners()
         for changes in () if message is None else stream.iter_changes_by_event(message):
             await self._notify_listeners(changes)
@@ -220,9 +219,14 @@ class SharedInformer(Generic[T]):
 class Informer(SharedInformer[T]):
     """An informer for user programs. It caches all objects of a kind, or those that match the selectors.
 
-    Example: ``async with Informer(client, Pod) as pods: await pods.wait_synced(); pods.lister.get("default",
-    "web")``. An exception in a callback stops the informer, and is raised by ``wait_synced`` and when the
-    block exits.
+    For example::
+
+        async with Informer(client, Pod) as pods:
+            await pods.wait_synced()
+            pods.lister.get("default", "web")
+
+    An exception in a callback stops the informer. It is raised by ``wait_synced`` and at the end of the
+    block.
     """
 
     def __init__(
@@ -278,9 +282,8 @@ class Informer(SharedInformer[T]):
         """Registers change handlers, and immediately calls ``add`` for each cached object. Returns a function
         that removes the handlers.
 
-        A handler may be ``async``, in which case it is awaited before the next change is handled. An object
-        that is deleted and recreated with the same name is reported as a delete and an add, never as an
-        update.
+        An ``async`` handler is awaited before the next change. A recreated object is reported as a delete and
+        an add, never as an update.
         """
 
         def call_handler(old: T | None, new: T | None) -> Coroutine[Any, Any, Any] | None:

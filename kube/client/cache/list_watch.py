@@ -1,7 +1,6 @@
-"""Sends a reflector's list and watch requests, and reports the results as messages.
+"""Sends a reflector's list and watch requests.
 
-The messages go to the stream's owner: the informer or actor (``kube.actors.informer.WatchStream``) that
-created it. The owner handles them later, in its own task.
+The results go as messages to an informer or actor, which handles them in its own task.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -67,11 +66,9 @@ class _ListOrWatchAttempt:
 class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    Each result is passed as a message to the ``tell`` callback. The receiver applies it to the cache by
-    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. If the receiver's queue is
-    full, ``tell`` returns False, and the receiver must call ``start`` again later.
-
-    A new ListWatch with the same reflector resumes where the old one stopped.
+    - ``tell`` must queue each result message, or return False to stop the watch.
+    - Iterate over ``receive(message)`` to apply a message to the cache.
+    - ``start`` resumes a stopped watch. The position is kept in the reflector.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -118,11 +115,10 @@ class ListWatch(Generic[T]):
             yield from changes
 
     def iter_changes_by_event(self, message: ListWatchResultMessage) -> Iterable[Sequence[Change[T]]]:
-        """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
-        yielded.
+        """Applies a message to the cache one event at a time, and yields each event's changes. The caller
+        must exhaust the iterator.
 
-        While the caller handles a group, the current trace context (``Cause``) is that of the group's event.
-        The caller must exhaust the iterator.
+        During each step, the event's ``Cause`` (trace context) is the current one.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 

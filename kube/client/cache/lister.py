@@ -54,8 +54,8 @@ class Lister(Generic[T]):
     def when_reached(self, resource_version: str | int, call: Callable[[], object]) -> None:
         """Calls ``call`` as soon as the cache has reached the resource version. ``call`` must not raise.
 
-        ``call`` also runs if the server's resource versions start over because its store was replaced.
-        Otherwise it might never run.
+        It is also called if the server's resource versions start over, because the version might then never
+        be reached.
         """
         if self.reached(resource_version):
             call()

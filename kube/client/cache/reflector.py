@@ -102,8 +102,8 @@ class Reflector(Generic[T]):
         return self._build_watch_request(now)
 
     def apply_list_error(self, error: errors.ApiError) -> Iterator[Change[T]]:
-        """Yields the changes after a failed list. If the resource is not served, the cache becomes empty and
-        counts as synced.
+        """If a list failed with 404, empties the cache, marks it as synced and yields the deletions. Other
+        errors change nothing.
         """
         if errors.is_not_found(error):
             yield from self.apply_list((), "")

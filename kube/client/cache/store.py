@@ -77,11 +77,8 @@ class Indexer(Lister[T]):
         self._indexes = {**self._indexes, name: buckets}
 
     def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
-        """Lists the matching objects. Large namespaces are searched with a label index, which is created on
-        first use.
-
-        The disruption controller needs this index, because it lists a PodDisruptionBudget's pods whenever one
-        of them changes.
+        """Lists the matching objects. In a large namespace, it creates and uses a label index, because the
+        disruption controller lists pods on every pod change.
         """
         if (
             not isinstance(selector, Selector)

@@ -15,8 +15,8 @@ from kube.client.http.transport import HTTPTransport
 async def discover_resources(
     transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False
 ) -> list[str]:
-    """Discovers the server's resources, and adds the missing ones to the table. If ``built_in`` is true, only
-    the built-in group versions are queried, and otherwise only the others.
+    """Discovers the server's resources, and adds the missing ones to the table. ``built_in`` selects whether
+    the built-in or the other API groups are queried.
 
     Returns the errors of group versions that could not be read. Raises ApiError.
     """

@@ -60,8 +60,8 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 BASE_DECOMPRESSION_LIMIT: Final = 32 << 20
 MAX_COMPRESSION_RATIO: Final = 100
-"""A compressed response may expand to 32 MiB plus this many times its compressed size. If it expands further,
-it is requested again without compression. This keeps a small response from using a lot of memory.
+"""Guards against decompression bombs. A response that expands beyond 32 MiB plus this multiple of its
+compressed size is requested again uncompressed.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])

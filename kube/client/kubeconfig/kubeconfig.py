@@ -316,9 +316,7 @@ def _parse_kubeconfig(tree: Tree, path: Path) -> Kubeconfig:
 
 
 def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
-    """Prefixes the message with the file, line and field for ``InvalidKubeconfigEntryError.at``. The first file that has the
-    entry is used.
-    """
+    """Prefixes the message ``why`` with the file, line and field of the kubeconfig entry ``at``."""
     for path in files if at else ():
         with contextlib.suppress(KubeconfigError, OSError):  # the file may have changed since it was loaded
             section, steps = _read_kubeconfig_file(path)[0].get(at[0]), cast("config_files.Path", at)

@@ -87,8 +87,8 @@ class LeaseCandidateState:
             self.leads_until = 0.0
 
     def record_lease_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. ``began`` is when the request was sent. The Lease counts
-        as renewed at that time, the earliest at which another candidate could have seen the write.
+        """Records a successful write of the Lease. To be safe, the renewal is dated to ``began``, when the
+        request was sent.
         """
         self.lease = lease
         self._seen_at = began

@@ -50,9 +50,9 @@ class LeaderElector:
         predecessors: Container[str] = (),
         elapsed: Callable[[], float] | None = None,
     ) -> None:
-        """``predecessors`` are the identities of exited processes, whose Lease can be taken before it
-        expires. ``elapsed`` returns a monotonic time that keeps advancing while the process is suspended, and
-        defaults to ``clock.monotonic``.
+        """- ``predecessors``: the identities of exited processes, whose Lease can be taken immediately.
+        - ``elapsed``: a monotonic clock that also counts time while the process is suspended. Defaults to
+          ``clock.monotonic``.
         """
         self._config = config if config is not None else ElectionConfig()
         self._candidate = LeaseCandidateState(identity, self._config, predecessors)
@@ -296,9 +296,7 @@ class _LeaseWatcher:
         self._arm_expiry_timer()
 
     def _arm_expiry_timer(self) -> None:
-        """Sets a timer for when the Lease expires. If the Lease is renewed meanwhile, the timer sets itself
-        again when it fires.
-        """
+        """Sets a timer to check the Lease at its current expiry time."""
         left = self._candidate.expires_at - self._elapsed()
         self._timer = self._timers.call_later(max(left, 0.001), self._check_expiry)
 
@@ -340,9 +338,8 @@ class _LeaseWatcher:
 class LeaderGatedTransport:
     """A transport for a component that may write only while it is the leader.
 
-    After this process was suspended, another candidate may have become the leader. A write then blocks until
-    the Lease is renewed or the component is cancelled. For an in-process API server,
-    ``kube.apiserver.coordination.fenced_store`` also rejects writes that were already sent.
+    If the Lease may have expired, a write blocks until the Lease is renewed or the component is cancelled.
+    For writes already in flight, see ``kube.apiserver.coordination.fenced_store``.
     """
 
     def __init__(self, transport: Transport, elector: LeaderElector) -> None:
@@ -379,8 +376,8 @@ class LeaderGatedTransport:
 _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The task that is currently making an API write as the leader, and its LeaderElector. The task is stored
-because child tasks inherit context variables and must ignore this value.
+"""The (task, LeaderElector) of the leader's current API write. Child tasks inherit this value, and use the
+task to tell that it is not theirs.
 """
 
 

@@ -93,9 +93,8 @@ def decode_dict(data: Mapping[str, Any], objects: ObjectHandler) -> Any:
 
 
 def to_apply_configuration(obj: Any) -> dict[str, Any]:
-    """Returns the server-side apply configuration for a typed object, with only the fields that were set. The
-    normal encoder also writes unset fields such as ``selector: null``, and applying those would take
-    ownership of them from other field managers.
+    """Returns the server-side apply configuration for a typed object. Unset fields are omitted, so that
+    applying it does not take them over from other field managers.
     """
     return {"apiVersion": obj.api_version, "kind": obj.kind, **_to_dict_of_non_default_fields(obj)}
 

@@ -59,9 +59,7 @@ class ManifestItem(NamedTuple):
             return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
-        """Decodes the object, dropping unknown fields. Returns it together with the error that ``decode``
-        would raise for those fields, or None.
-        """
+        """Decodes the object, dropping unknown fields. Returns (object, the error about those fields or None)."""
         try:
             return self.decode(resources), None
         except ApiError as error:

@@ -36,8 +36,8 @@ class MutableCronJobStatus(Struct):
         )
 
     def restore_status_from_existing_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Restores the last schedule time and the active list from the existing Jobs. If the status update
-        failed after a Job was created, the status lacks that Job, and the controller could start it again.
+        """Restores the last schedule time and the active list from the existing Jobs, so that a failed status
+        update does not start a Job twice.
         """
         known = self.last_schedule or ""
         for job in jobs:

@@ -17,8 +17,8 @@ INTERVAL_TOO_SHORT_MESSAGE: Final = "time difference between two schedules is le
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """``time`` is the latest scheduled start after ``earliest``, or None. ``missed`` estimates the number of
-    scheduled starts since ``earliest``.
+    """The scheduled starts between ``earliest`` and now. ``time`` is the latest one, or None, and ``missed``
+    estimates their number.
     """
 
     earliest: datetime
@@ -53,8 +53,8 @@ def parse_schedule(cron_job: CronJob) -> Schedule:
 def most_recent_schedule_time(
     cron_job: CronJob, schedule: Schedule, now: datetime, *, with_deadline: bool
 ) -> MostRecentSchedule:
-    """Finds the latest time at which a Job was due since the last Job was scheduled. If ``with_deadline`` is
-    true, times more than startingDeadlineSeconds ago are ignored.
+    """Finds the most recent start time after the CronJob's lastScheduleTime. With ``with_deadline``, times
+    more than startingDeadlineSeconds ago are ignored.
 
     Raises CronError for a schedule that never fires.
     """

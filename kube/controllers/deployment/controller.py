@@ -46,8 +46,8 @@ class DeploymentController:
         )
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """Requeues a Deployment with the Recreate strategy when one of its pods terminates. It must wait for
-        all old pods to stop, and ReplicaSet status does not show when they have.
+        """Requeues a Recreate Deployment when one of its pods terminates, because ReplicaSet status does not
+        show when the old pods have stopped.
         """
         if old is None or (new is not None and not (is_pod_terminal(new) and not is_pod_terminal(old))):
             return ()

@@ -107,9 +107,8 @@ def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) ->
 def new_replica_set_annotations(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
-    """Returns the annotations for the new ReplicaSet, based on its existing annotations ``known``. After a
-    rollback, the ReplicaSet gets the latest revision number, and its previous number is appended to the
-    revision-history annotation.
+    """Returns the new ReplicaSet's annotations, starting from its current ones, ``known``. After a rollback,
+    its old revision number moves to the revision-history annotation.
     """
     own = deployment.metadata.annotations
     found = {**known, **{name: value for name, value in own.items() if name not in ANNOTATIONS_TO_SKIP}}

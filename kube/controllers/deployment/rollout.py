@@ -59,9 +59,8 @@ def plan_scaling(
     """Returns the actions that scale the active ReplicaSets to the Deployment's size, proportionally if there
     are several.
 
-    An action also updates the annotation in which a ReplicaSet records the Deployment's size, so one is
-    returned even if the ReplicaSet keeps its size. An outdated annotation would make every reconcile scale
-    instead of rolling out.
+    Even a ReplicaSet that keeps its size gets an action, to update its desired-replicas annotation. A stale
+    annotation would block the rollout.
     """
     single = _sole_active_or_latest_replica_set(new, old)
     wanted = spec_replicas(deployment)

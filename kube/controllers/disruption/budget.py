@@ -20,9 +20,11 @@ DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
 
 
 class DisruptedPods(Struct, frozen=True):
-    """The pods whose eviction was granted but that still exist. ``pods`` maps each pod name to its eviction
-    time. ``late`` holds the pods that were not deleted within the timeout. ``wait`` is the number of seconds
-    until the next pod times out.
+    """The pods whose eviction was granted but that still exist.
+
+    - ``pods``: the eviction times, by pod name.
+    - ``wait``: the seconds until the next pod reaches ``DELETION_TIMEOUT``.
+    - ``late``: the pods that have already reached that timeout.
     """
 
     pods: Mapping[str, Time | None]

@@ -219,8 +219,8 @@ def _matches_placeholder_slice(slice_: EndpointSlice, placeholder: EndpointSlice
 def _reuse_deleted_slices(
     service: Service, create: list[EndpointSlice], update: list[EndpointSlice], delete: list[EndpointSlice]
 ) -> SlicePlan:
-    """Turns a slice deletion plus a slice creation into a single update. No slices are created for a Service
-    that is being deleted.
+    """Saves writes by updating an obsolete slice instead of deleting it and creating a new one. Creates no
+    slices for a Service that is being deleted.
     """
     kept = []
     for slice_ in delete:

@@ -15,9 +15,9 @@ FAILED_CHANGE_PREFIX: Final = "missed:"
 
 
 class WatchHandlerRetrier:
-    """Wraps a controller, and retries with backoff when one of its ``Watch.keys`` functions raises an
-    exception. The retry calls ``keys(None, obj)`` if the object still exists, and ``keys(obj, None)`` if it
-    was deleted.
+    """Wraps a controller to retry its failed ``Watch.keys`` calls with backoff.
+
+    A retry calls ``keys(None, obj)``, or ``keys(obj, None)`` if the object was deleted.
     """
 
     def __init__(

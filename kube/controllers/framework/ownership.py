@@ -68,9 +68,10 @@ def plan_ownership(
 ) -> OwnershipPlan[T]:
     """Classifies objects as already owned, to be adopted or to be released.
 
-    An object belongs to the owner if it satisfies both the selector and ``is_member``. It is adopted or
-    released only if it satisfies ``may_change``. An owner that is being deleted adopts and releases nothing.
-    An object that is being deleted is not adopted.
+    - An object belongs to the owner if it satisfies the selector and ``is_member``.
+    - Only objects that satisfy ``may_change`` are adopted or released.
+    - A terminating owner adopts and releases nothing.
+    - A terminating object is not adopted.
     """
     matches = selector.matches
     checked, fits = None, False

@@ -142,8 +142,8 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                # The graph may be half updated. Reset the object, so that its next event adds it from
-                # scratch.
+                # The graph may be half updated. Remove the object from the graph, so that its next watch
+                # event adds it from scratch.
                 graph.reset_to_virtual_node(obj.metadata.uid)
                 raise
             if keys:
@@ -196,9 +196,7 @@ class GarbageCollector:
         return Result()
 
     async def _check_unseen_owner_exists(self, node: GraphNode) -> Result:
-        """Asks the server whether an owner exists. This is for owners that appear in owner references, but
-        that no watch has reported yet.
-        """
+        """Asks the server whether an owner exists when no watch has reported that owner yet."""
         identity = node.identity
         if await self._fetch_object(identity) is not None:
             return Result(UNSEEN_OWNER_RETRY_SECONDS)

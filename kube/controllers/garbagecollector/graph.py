@@ -315,8 +315,8 @@ class OwnershipGraph:
     def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Returns another identity under which to look up an owner that was not found as ``denied``, or None.
-        Dependents may refer to the same owner UID by different kinds or names.
+        """Returns another identity to try for an owner that was not found under the identity ``denied``, or
+        None. Dependents may disagree about the kind or name that belongs to an owner's UID.
         """
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)

@@ -56,8 +56,8 @@ REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZ
 ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
 DELAY_PER_POD: Final = 1e-3
-"""The delay between two reconciles of a Job, in seconds per pod. It is longer than for other controllers, so
-that one reconcile can handle several finished pods.
+"""The delay between two reconciles of a Job, in seconds per pod. Jobs use a longer delay than other
+controllers, to handle finished pods in batches.
 """
 MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
@@ -146,9 +146,8 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_invalid_status_error(error):
-                # The pods can never be counted, because the API server rejects the Job's status. Remove the
-                # tracking finalizer from terminating pods anyway, or it would block the deletion of their
-                # namespace.
+                # The API server rejects the Job's status, so the pods can never be counted. Remove the
+                # tracking finalizer from terminating pods, so that they don't block namespace deletion.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_pods(
                     [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH

@@ -34,11 +34,10 @@ from kube.controllers.job.policies import match_pod_failure_policy
 
 
 class PodActions(Struct, frozen=True):
-    """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
-    number of seconds until the Job is requeued.
+    """The next actions for a Job. Pods are either created or deleted, never both.
 
-    ``track`` holds active pods that need their tracking finalizer back. A pod lacks it if the controller
-    removed it and then failed to delete the pod.
+    - ``track``: active pods whose tracking finalizer must be restored after a failed deletion.
+    - ``wait``: the seconds until the Job is requeued.
     """
 
     create: tuple[Pod, ...] = ()

@@ -30,9 +30,10 @@ MAX_UNCOUNTED_PODS: Final = 500
 class FinishedPodAccountingPlan(Struct, frozen=True):
     """A plan for counting a Job's finished pods.
 
-    Write ``status`` first, and then remove the tracking finalizer from the pods in ``remove``. ``finalizers``
-    holds the UIDs of all pods that have the tracking finalizer. ``complete`` is False if some finished pods
-    are left for the next reconcile.
+    - ``status``: the Job status, which must be written first.
+    - ``remove``: the pods whose tracking finalizer to remove afterwards.
+    - ``finalizers``: the UIDs of all pods that have that finalizer.
+    - ``complete``: False if some finished pods are left for the next reconcile.
     """
 
     status: JobStatus
@@ -98,8 +99,8 @@ def _index_sort_key(index: int | None) -> int:
 
 
 def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobCondition | None) -> bool:
-    """Returns whether the pod's tracking finalizer can be removed. It can once the pod or the Job has
-    finished.
+    """Returns whether the pod or its Job has finished, so that the pod's tracking finalizer can be removed. A
+    failed pod keeps the finalizer while its completion index awaits a retry.
     """
     job = seen.job
     if (

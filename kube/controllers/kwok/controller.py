@@ -169,7 +169,7 @@ class KwokController:
         ]
 
     def watch_of(self, resource: Resource) -> Watch[Any] | None:
-        """Returns the watch for a kind that was defined after startup, which includes KWOK's own kinds."""
+        """Returns the watch for a kind that was defined after startup, such as KWOK's Stage."""
         if resource.gvr == RESOURCE:
             return Watch(resource.gvr, lambda _old, _new: (_RELOAD_STAGES_KEY,))
         if resource.group == RESOURCE[0] and resource.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
@@ -421,11 +421,10 @@ class KwokController:
 
 
 def _is_registered_by_kubelet(node: Node) -> bool:
-    """Returns whether a kubelet created the Node. Such a Node is not simulated, because simulated heartbeats
-    would hide a failure of the real kubelet.
+    """Returns whether a kubelet created the Node, according to its managedFields. Such a Node is not
+    simulated, because fake heartbeats would hide a failure of the real kubelet.
 
-    The field manager that created ``metadata.annotations`` counts as the Node's creator. managedFields
-    entries that are older than the Node are ignored, because they were copied from another Node.
+    Entries older than the Node were copied from another Node, and are ignored.
     """
     return any(
         entry.manager == "kubelet"

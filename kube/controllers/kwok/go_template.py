@@ -75,8 +75,8 @@ class _TemplateParser:
         yield "text", rest
 
     def parse_block(self) -> tuple[Step, str]:
-        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and the text of that
-        closing action, such as "end". The text is "" if the template ends first.
+        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and what ended it:
+        "end", "else ...", or "" at the end of the template.
         """
         steps: list[Step] = []
         for kind, text in self._parts:

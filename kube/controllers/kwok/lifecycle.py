@@ -64,8 +64,8 @@ class StageLifecycle:
         self.queries = JqQueries(queries)
 
     def select_stage(self, subject: ObjectWithExpressionResults, rng: random.Random) -> Stage | None:
-        """Picks one of the KWOK Stages that match the object, at random by weight. A Stage with an invalid
-        weight is picked only if no matching Stage has a valid one.
+        """Picks a random KWOK Stage that matches the object, by weight. Stages with an invalid weight are a
+        last resort.
         """
         fitting = [stage for stage in self.stages if _stage_matches(stage, subject)]
         if len(fitting) < 2:

@@ -56,9 +56,8 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a KWOK Stage runs. It is a random value between the ``duration`` fields (the minimum)
-    and the ``jitter_duration`` fields (the maximum). If the maximum is below the minimum, the maximum is
-    used.
+    """The delay before a KWOK Stage runs, picked at random between ``duration`` and ``jitter_duration``. If
+    ``jitter_duration`` is the smaller value, it is the delay.
     """
 
     duration_milliseconds: int | None = None

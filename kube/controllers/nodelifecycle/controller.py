@@ -188,8 +188,8 @@ class NodeLifecycleController:
     def _seconds_until_next_pass(self) -> float | None:
         """Returns the seconds until all nodes must be checked again, or None if no check is needed.
 
-        The time of the check is rounded up to a multiple of the monitor period. That way, the time at which a
-        node is marked Unknown does not depend on the heartbeats of other nodes.
+        Checks are aligned to multiples of the monitor period, so that one node's heartbeats don't affect when
+        another node is marked Unknown.
         """
         config, now = self._config, self._environment.monotonic()
         due = now
@@ -298,8 +298,8 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _plan_no_execute_taint(self, known: ObservedNode) -> bool:
-        """Returns whether the node has a NoExecute taint that must be removed or replaced now. A node that
-        only needs one added is put into its zone's rate-limited queue instead.
+        """Returns whether the node has a NoExecute taint to remove or replace now. A node that needs its
+        first such taint is put into its zone's rate-limited queue.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = compute_readiness_taint_changes(known.node)

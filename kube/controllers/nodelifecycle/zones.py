@@ -116,8 +116,8 @@ class ZoneHealthTracker:
 
 
 class FullDisruptionTransition(Struct, frozen=True):
-    """A change in the cluster's disruption state. ``entered_full`` means that all nodes have become
-    unhealthy, so tainting stops. ``left_full`` means that some nodes have recovered from that state.
+    """Says whether the cluster has just entered or left full disruption. In that state, all nodes are
+    unhealthy and tainting stops.
     """
 
     entered_full: bool = False

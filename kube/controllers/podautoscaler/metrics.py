@@ -21,8 +21,8 @@ NOT_SERVED_MESSAGE: Final = "the server could not find the requested resource"
 
 
 class MetricError(Exception):
-    """Raised when no replica count can be computed from a metric. ``context`` is an optional prefix for the
-    message, which only ``MetricEvaluationError`` adds.
+    """Raised when no replica count can be computed from a metric. ``MetricEvaluationError`` wraps this error
+    and puts ``context`` before its message.
     """
 
     def __init__(self, message: str, context: str = "") -> None:

@@ -29,11 +29,10 @@ _NO_PODS_MESSAGE: Final = "no pods returned by selector while calculating replic
 
 
 class MetricTargetWithTolerance(Struct, frozen=True):
-    """The target value of a metric: either ``utilization``, in percent of requests, or an ``average`` per
-    pod.
+    """The target value of a metric: a ``utilization`` in percent of requests, or an ``average`` per pod.
+    ``resource`` is empty for non-resource metrics.
 
-    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` say how far the metric may fall below
-    or rise above the target without scaling, as fractions of the target.
+    ``down`` and ``up`` are the tolerances for scaling down and up, as fractions of the target.
     """
 
     resource: str = ""

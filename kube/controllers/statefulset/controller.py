@@ -102,8 +102,8 @@ class StatefulSetController:
     def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Enqueues the StatefulSet that owns the pod. When a pod without an owner is deleted, enqueues the
-        StatefulSet that may be waiting to create a pod with the same name.
+        """Enqueues the pod's StatefulSet. For a deleted pod without an owner, enqueues the StatefulSet that
+        may need the pod's name.
         """
         found = tuple(observe(old, new))
         if old is None or new is not None:
@@ -146,8 +146,8 @@ class StatefulSetController:
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
         if stateful_set.spec.update_strategy.type == "Recreate":
-            # Recreate needs a feature gate that is off by default. Controllers can't read the configured
-            # gates, so the default is assumed.
+            # The Recreate strategy needs a feature gate that is off by default. Controllers can't read
+            # feature gates, so assume that it is off.
             why = "uses Recreate strategy but feature gate StatefulSetRecreateStrategy is disabled"
             self._environment.recorder.event(
                 stateful_set, WARNING, "UnknownStrategy", f"statefulset {key} {why}"
@@ -189,8 +189,8 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Applies backoff to pods that were rejected or evicted before they ran. Their replacement is removed
-        from the plan until the backoff expires. Returns the seconds until the next backoff expires.
+        """Delays the replacement of pods that were rejected or evicted before they ran, by removing them from
+        the plan. Returns the seconds until the next backoff expires.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())

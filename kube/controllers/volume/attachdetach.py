@@ -54,9 +54,7 @@ ATTACHMENTS_BY_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""The start times of one volume's pending attaches and unmounts. The key is (node name, True) for an attach,
-and (node name, False) for an unmount.
-"""
+"""When the controller began to wait for a volume to be attached or unmounted. The key is (node name, is an attach)."""
 
 
 class AttachDetachController:
@@ -117,8 +115,8 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detached from the node. If the node has just opted in to using
-        this controller (by annotation), enqueues the volumes of all its pods instead.
+        """Enqueues the volumes that may now be detached from the node. If the node has just enabled
+        controller-managed attachment, enqueues all volumes of its pods.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
@@ -252,8 +250,8 @@ class AttachDetachController:
     def _warn_if_attacher_timed_out(
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
-        """Warns the pods with an event if the external-attacher has not responded in time. Returns the time
-        from which the timeout now counts: the current time after a warning, and otherwise ``since``.
+        """Records a warning event on the pods if the external-attacher has timed out. Returns the new start
+        time of the timeout, which restarts after each warning.
         """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since

@@ -187,12 +187,10 @@ def _next_action_for_bound_pvc(
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-    """Returns the volume's next phase. ``claim`` is the PVC in the volume's claimRef, or None if that PVC was
-    deleted.
+    """Returns the volume's next phase. ``claim`` is the PVC in its claimRef, or None if that PVC was deleted.
 
-    The volume is Pending until the PVC's own reconcile completes the binding. If the PVC is bound to another
-    volume, this volume is not needed. It becomes Released if it was dynamically provisioned with the Delete
-    policy, and Available otherwise.
+    If the PVC is bound to another volume, this volume becomes Available again. The exception is a dynamically
+    provisioned volume with the Delete policy, which becomes Released.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:
@@ -208,8 +206,8 @@ def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | N
 
 
 def get_deletion_error(volume: PersistentVolume) -> str | None:
-    """Returns "" if this controller can delete the volume, or an error message if it can't. Returns None if
-    deletion is up to a CSI driver or an external provisioner.
+    """Returns why this controller can't delete the volume, or "" if it can. Returns None if a CSI driver or
+    an external provisioner is responsible.
     """
     provisioner = volume.metadata.annotations.get(PROVISIONED_BY, "")
     if volume.spec.csi is not None or (provisioner and not provisioner.startswith(IN_TREE)):

@@ -57,9 +57,7 @@ def _make_finalizer_event_handler(finalizer: str) -> Any:
 
 
 def _with_desired_finalizer(obj: Any, finalizer: str) -> Any:
-    """Returns a copy of the object that has the finalizer. If the object is being deleted, the copy lacks the
-    finalizer instead.
-    """
+    """Returns a copy of the object with the finalizer added, or with it removed if the object is being deleted."""
     metadata = obj.metadata
     finalizers = tuple(each for each in metadata.finalizers if each != finalizer)
     if metadata.deletion_timestamp is None:
@@ -140,11 +138,11 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the PVC's volume mounted for the pod. This is true for any scheduled
-    pod that uses the PVC, even a terminated one.
+    """Returns whether a kubelet may have the PVC mounted for the pod. Any scheduled pod that uses the PVC
+    counts, even a terminated one.
 
-    For an ephemeral volume, it is False if the pod does not own the PVC, or if the pod is being deleted and
-    its containers have stopped.
+    An ephemeral PVC counts only for the pod that owns it, and only until that pod is deleted and its
+    containers have stopped.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name

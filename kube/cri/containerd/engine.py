@@ -46,8 +46,8 @@ file=$(readlink -m /etc/resolv.conf)
 case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
 [ ! -e "$file" ] || [ "$file" -ef /run/resolv.conf ] || mount --bind /run/resolv.conf "$file"
 """
-"""A script that installs the node's resolv.conf. With systemd-resolved, /etc/resolv.conf is a symlink into
-/run. The node has its own /run, so the script creates the symlink's target there.
+"""A script that installs the node's resolv.conf. If /etc/resolv.conf is a symlink into /run (as with
+systemd-resolved), the script creates its target in the node's private /run.
 """
 
 _RUN_CONTAINERD_SCRIPT: Final = f"""

@@ -104,6 +104,4 @@ NAMES: Final[Mapping[str, tuple[str, ...]]] = {
         "SIGRTMAX",
     ),
 }
-"""The CRI enum fields that ``kube.cri`` represents as strings. Each maps to its values, ordered by CRI
-number.
-"""
+"""The names of the values of each CRI enum field, in numeric order. ``kube.cri`` represents these enums as strings."""

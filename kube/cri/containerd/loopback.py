@@ -1,8 +1,6 @@
-"""Makes registries and proxies on the host's loopback interface reachable for a containerd in its own network
-namespace.
+"""Lets containerd reach registries and proxies on the host's localhost from the node's network namespace.
 
-This process listens on the same port on the node's loopback interface, and forwards connections to the host's
-server.
+This process listens on the node's localhost and forwards connections to the same port on the host.
 """
 
 import asyncio

@@ -1,8 +1,10 @@
 """Encodes and decodes CRI's protobuf messages.
 
-A field's Python type determines its encoding. Its field number comes from the ``fields`` module. Times are
-seconds in Python and nanoseconds in CRI. Enum members are declared in the order of their CRI numbers. ``int |
-None`` is encoded as a CRI wrapper message such as ``Int64Value``.
+A field's number comes from the ``fields`` module, and its Python type determines its encoding:
+
+- Times are seconds in Python and nanoseconds in CRI.
+- Enum members are declared in the order of their CRI numbers.
+- ``int | None`` is a wrapper message such as ``Int64Value``.
 """
 
 from collections.abc import Iterator, Mapping
@@ -81,8 +83,7 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        # Replace invalid UTF-8 in strings. They may be environment variables, which containerd has to encode
-        # as JSON.
+        # Replace invalid UTF-8, because containerd must encode some strings (environment variables) as JSON.
         case str():
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
@@ -121,8 +122,8 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
-    """Maps each path of protobuf field numbers, such as ``(1, 2)``, to the name of a field of the Struct
-    ``kind``. A path that leads to an enclosing message, such as ``(1,)``, maps to "".
+    """Maps protobuf field paths to the field names of the Struct ``kind``. The path ``(1, 2)`` means field 2
+    of the message in field 1. The paths of enclosing messages map to "".
     """
     plan: dict[Path, str] = {}
     for name, _, paths in _field_specs(kind):

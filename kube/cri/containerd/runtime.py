@@ -73,9 +73,8 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers and their features, as the runtime reports them. This is empty with containerd
-        1.x, which supports neither recursive read-only mounts nor user namespaces, and ignores requests for
-        them.
+        """The runtime handlers and their features. containerd 1.x reports none, and silently ignores requests
+        for recursive read-only mounts and user namespaces.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""

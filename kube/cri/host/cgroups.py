@@ -27,9 +27,9 @@ def is_cgroup_v2() -> bool:
 def require_cgroup_controllers() -> None:
     """Raises UnsupportedHostError if cgroups can't limit CPU and memory.
 
-    The check reads files instead of starting a test container. If this process itself runs in a container, a
-    failed test would switch that container's cgroup to threaded mode, which permanently disables memory
-    limits in it.
+    The check only reads files, because a test container is risky when this process itself runs in a
+    container. A failed test would switch the outer container's cgroup to threaded mode, disabling its memory
+    limits for good.
     """
     if is_cgroup_v2():
         folders = dict.fromkeys(_read_cgroup_file_words("cgroup.controllers"), ROOT)

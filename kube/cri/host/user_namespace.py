@@ -1,5 +1,5 @@
-"""Support for the user namespace of rootless containers. It maps the current user to root, and that user's
-subordinate IDs (/etc/subuid) to all other users.
+"""Support for the user namespace of rootless containers. Inside it, the current user is root, and all other
+UIDs come from the user's range in /etc/subuid.
 """
 
 import getpass
@@ -19,8 +19,8 @@ _USERNS_SYSCTLS: Final = (
 )
 """The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows).
 
-The AppArmor sysctl is on in Ubuntu 23.10 and later. With it, users can create a namespace but have no
-capabilities in it.
+The AppArmor sysctl (on since Ubuntu 23.10) lets users create a namespace, but gives them no capabilities
+there.
 """
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _SUBORDINATE_ID_COUNT: Final = 65536

@@ -170,8 +170,8 @@ def select_platform_manifest(index: ImageIndex, machine: str = "") -> Descriptor
 
 
 def _rank_platform_match(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """Ranks an image's platform by its index in ``runs``, which lists the platforms that the host can run,
-    best first. Returns None if it is not listed. An image without a platform ranks last.
+    """Returns the index of an image's platform in ``runs`` (the host's supported platforms, best first), or
+    None if it is unsupported. An image without a platform ranks last.
     """
     if found is None:
         return len(runs)

@@ -110,8 +110,7 @@ class ImageDirectory:
             record = self.load_records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
-                # Skip fsync. This file protects a container's layers, and is not needed after a power
-                # failure, which also ends the container.
+                # Skip fsync. After a power failure the container is gone, so its layers need no protection.
                 hold = self.root / "holds" / quote(name, safe="")
                 _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
@@ -179,9 +178,8 @@ class ImageDirectory:
 
     @contextmanager
     def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """Yields the path to download a compressed layer to. The path is normally shared, so that another
-        process can resume the download. If another process is using it right now, a private path is yielded
-        instead.
+        """Yields the download path for a compressed layer. Processes share this path, so that they can resume
+        each other's downloads. If it is in use, yields a private path instead.
         """
         path = self.root / "downloads" / layer_name_from_diff_id(digest)
         try:

@@ -73,14 +73,13 @@ class ImageRootfsProvider(Protocol):
     """The image store interface for runtimes that mount root file systems themselves."""
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
-        """Returns an image's root file system. If ``holder`` (usually a container ID) is given, the layers
-        stay on disk until ``release_container_rootfs(holder)`` is called. This is true even if the image is
-        removed or the process exits.
+        """Returns an image's root file system. Raises NotFoundError if the node lacks the image.
 
-        A container's additional images use the holders ``ID/1``, ``ID/2`` and so on. Releasing ``ID`` also
-        releases those.
+        Pass a container ID as ``holder`` to keep the layers on disk until
+        ``release_container_rootfs(holder)``, even if the image is removed or the process exits.
 
-        Raises NotFoundError if the node lacks the image.
+        For a container's additional images, pass ``ID/1``, ``ID/2`` and so on. Releasing ``ID`` releases them
+        all.
         """
 
     async def release_container_rootfs(self, holder: str) -> None:

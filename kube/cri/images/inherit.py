@@ -31,8 +31,8 @@ class UnpackedImageLayer:
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
     def has_directory(self, path: str) -> bool | None:
-        """Returns whether this layer has a directory at ``path``. Returns None if ``path`` or one of its
-        parents is a whiteout or another file, which hides the directory in all lower layers.
+        """Returns whether this layer has a directory at ``path``. Returns None if a whiteout or a file in
+        this layer hides that path in lower layers.
         """
         place = str(self._files)
         for part in path.strip("/").split("/"):

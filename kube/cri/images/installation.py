@@ -108,8 +108,8 @@ class ImageInstaller:
                 await delete_directories([workspace])
 
     async def _add_layer_fixing_dir_permissions(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Adds a top layer that restores the owners and modes of directories which a layer's tar archive
-        omitted (see inherit.py). Returns False if the image needs no such layer.
+        """Adds a top layer that restores directory owners and modes that are missing from the image's layers
+        (see inherit.py). Returns False if the image needs no such layer.
         """
         if self._folder.has_layer(top.name):
             return True

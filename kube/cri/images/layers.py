@@ -1,5 +1,5 @@
-"""Unpacks and deletes image layers in subprocesses. Without root, these run in a user namespace, so that they
-can handle the files of any user in the image.
+"""Unpacks and deletes image layers in subprocesses. Without root, each subprocess gets a user namespace, so
+that it can handle files with any owner.
 """
 
 import json

@@ -91,8 +91,8 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
 
 
 class _SizeLimitedTarHeaderStream:
-    """A stream that limits how many bytes are read for one tar entry's headers and sparse file map. The bytes
-    are counted while reading, because the map's size is not declared in advance.
+    """A stream that limits the bytes read for one tar entry's headers. It counts while reading, because a
+    sparse file's header does not declare its own size.
     """
 
     def __init__(self, source: IO[bytes]) -> None:

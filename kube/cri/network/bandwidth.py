@@ -21,11 +21,10 @@ _SMALLEST_BURST: Final = 16 * 1024
 
 
 def build_tc_command(annotations: Mapping[str, str], annotation: str, interface: str) -> str:
-    """Returns the ``tc`` arguments that limit the interface's outgoing traffic, or an empty string if the
-    annotation is not set.
+    """Returns the ``tc`` arguments that limit the interface's outgoing traffic, or "" if the annotation is
+    not set. Raises RuntimeServiceError.
 
-    ``tc`` can limit only outgoing traffic. A pod's ingress limit is therefore set on the node's end of the
-    veth pair. Its egress limit is set on the pod's end. Raises RuntimeServiceError.
+    To limit a pod's ingress, pass the node's end of the veth pair. For egress, pass the pod's end.
     """
     if annotation not in annotations:
         return ""

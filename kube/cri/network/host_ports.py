@@ -40,8 +40,8 @@ _CHAINS: Final = {
         ),
         "type nat hook postrouting priority 100;",
     ),
-    # Drop packets from other hosts to the node's 127.0.0.0/8. The route_localnet sysctl, which host ports
-    # need, would otherwise let them in.
+    # Drop external packets addressed to 127.0.0.0/8. Host ports need the route_localnet sysctl, which would
+    # let these packets in.
     "input": Chain(
         ('iifname != "lo" ip daddr 127.0.0.0/8 ct state new,invalid drop',),
         "type filter hook input priority 0;",

@@ -33,12 +33,12 @@ _LOG: Final = get_logger(__name__)
 
 
 class NodeNetwork:
-    """The network between nodes. They are connected through a separate network namespace, ``router``, which
-    is created with ``folder`` and ``lasting``. Without root, create each node's ``NodeLinuxNamespaces`` with
-    ``within=router``.
+    """Connects nodes through a separate network namespace, ``router``. Without root, create each node's
+    ``NodeLinuxNamespaces`` with ``within=router``.
 
-    ``cidrs`` holds one node CIDR per IP family, and ``other_cidrs`` holds the pod and Service CIDRs. Traffic
-    to these never leaves the cluster. ``node_ips`` sets fixed IPs, and works only for a single node.
+    - ``cidrs``: one node CIDR per IP family.
+    - ``other_cidrs``: the pod and Service CIDRs, whose traffic also stays in the cluster.
+    - ``node_ips``: fixed IPs, for a single node only.
     """
 
     def __init__(
@@ -129,9 +129,8 @@ class NodeNetwork:
         return link.ips
 
     def resolv_conf(self) -> str:
-        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. They can't reach loopback name
-        servers such as systemd-resolved. Those entries are therefore pointed at this process, which forwards
-        the queries.
+        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. Loopback name servers, which
+        they can't reach, are replaced by this process's DNS forwarder.
         """
         try:
             text = _RESOLV_CONF.read_text(errors="replace")
@@ -143,8 +142,8 @@ class NodeNetwork:
         """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
         address or no local node is running. Raises OSError or NodeCommandError.
 
-        The connection is made from a local node's network namespace, because a node's IP is unique. The IP of
-        ``router`` is the same in every process, so replies to it would reach the wrong process.
+        The connection starts from a local node, not from ``router``. All routers have the same IP, so replies
+        would reach the wrong process.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:

@@ -35,11 +35,11 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script that points the default route at a veth pair, so that this process can read outbound packets
-from the pair's other end.
+"""A shell script that points the default route at a veth pair, from which this process reads outbound
+packets.
 
-The script turns ARP off. With ARP, the packets would carry the other end's MAC address, so the kernel would
-accept them there and route them again.
+ARP is off, so that the packets lack the receiving end's MAC address. Otherwise, the kernel would route them a
+second time.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""

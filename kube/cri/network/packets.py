@@ -16,9 +16,7 @@ _HOP_LIMIT: Final = 64
 
 
 class PacketAddress(NamedTuple):
-    """An IP and port. ICMP has no ports, so ``port`` holds the echo identifier in the sender's address, and 0
-    in the receiver's.
-    """
+    """An IP and port. For ICMP, the sender's ``port`` is the echo identifier, and the receiver's is 0."""
 
     ip: str
     port: int

@@ -22,8 +22,8 @@ ls /run/netns
 printf -- '{_SEPARATOR}'
 nft --json list table {host_ports.NAME} 2>/dev/null || true  # no pod has had a host port
 """
-"""A script that enables routing on the node and lists its links, namespaces and host ports. These steps share
-one script, because starting a separate program in the node for each step is slower.
+"""A script that enables routing on the node and lists its links, namespaces and host ports. One script is
+faster than a separate program for each step.
 """
 
 

@@ -1,9 +1,11 @@
 """The nftables table that enforces all NetworkPolicies for the pods of one node. Does no I/O.
 
-Follows the Kubernetes concept page "Network Policies". A pod is isolated for ingress or egress if a policy
-for that direction selects it. An isolated pod can use only the connections that such a policy allows. A
-connection between two pods must be allowed by the policies of both pods. Replies are always allowed, and so
-is traffic between a pod and its own node. A pod can always reach itself, including through a Service.
+Follows the Kubernetes concept page "Network Policies":
+
+- Once an ingress or egress policy selects a pod, that direction is denied by default.
+- A connection between two pods must be allowed at both ends.
+- Replies and traffic between a pod and its own node are always allowed.
+- A pod can always reach itself, including through a Service.
 """
 
 from collections.abc import Mapping
@@ -82,10 +84,8 @@ class NetworkPolicyTableBuilder:
         self._upsert_or_remove_pod(key, to_network_policy_pod_info(pod, ips))
 
     def set_sandbox_ips(self, pod: Pod, ips: tuple[str, ...]) -> None:
-        """Registers a local pod and the IPs of its new sandbox. This is called before the IPs appear in the
-        pod's status.
-
-        Registering the pod early puts its rules in place before its first container starts.
+        """Registers a local pod's IPs before they appear in its status, so that its rules are in place when
+        its first container starts.
         """
         self._local[pod.metadata.namespace, pod.metadata.name] = pod.metadata.uid, ips
         self.set_pod(pod)

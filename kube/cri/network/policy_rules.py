@@ -58,8 +58,8 @@ def to_network_policy_pod_info(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPo
 
 
 class PeerIPSet(msgspec.Struct, frozen=True):
-    """The IPs of the pods that a NetworkPolicy peer selects. They must be in ``namespace``, or, if that is
-    empty, in a namespace that matches ``namespaces``.
+    """The IPs of the pods that a NetworkPolicy peer selects. The selector ``namespaces`` applies only if
+    ``namespace`` is empty.
     """
 
     family: Family

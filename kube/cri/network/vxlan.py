@@ -33,13 +33,12 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""``ip`` commands that attach the VXLAN interface to a bridge, which forces a new route lookup for each
-received packet. This matters for packets from another process on the same host: the kernel would otherwise
-reuse the route that it cached for the sender.
+"""``ip`` commands that attach the VXLAN interface to a bridge, to force a new route lookup for each received
+packet. Otherwise, a packet sent from the same host would keep its sender's cached route.
 """
 _TUNNEL_ROUTE_METRIC: Final = 2000
-"""The metric of tunnel routes. It is high, so that the kernel prefers a direct route to a local node. A local
-node can briefly have a tunnel route too, if its Node object is outdated after a restart.
+"""The metric of tunnel routes. It is high so that direct routes win. After a restart, a local node can
+briefly have both kinds of route.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -112,7 +111,7 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_TUNNEL_ROUTE_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        # a fallback for when a CIDR's tunnel route is deleted
+        # Add an "unreachable" route per CIDR, which takes effect once the tunnel route is deleted.
         changes += map(unreachable_route_command, routes)
         await self._run_network_commands_in_batch("ip", changes)
         with suppress(NodeCommandError):  # some entries may already be deleted

@@ -120,8 +120,7 @@ class Conmon:
 class ConmonExitWatcher:
     """Calls ``ended`` once, on the event loop, when a bundle's conmon process exits.
 
-    The exit is detected through conmon's control FIFO. conmon holds the read end, and this class opens the
-    write end. The write end reports an error as soon as conmon exits or is killed.
+    It watches the write end of conmon's control FIFO, which reports an error as soon as conmon is gone.
     """
 
     def __init__(self, bundle: Path, ended: Callable[[], None]) -> None:

@@ -118,8 +118,8 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """Kills all of the container's processes with SIGKILL. If the container has its own PID namespace,
-        killing PID 1 is enough. Otherwise, crun or runc finds the processes through the container's cgroup.
+        """Kills the container with SIGKILL. In a private PID namespace, killing PID 1 ends all processes. In
+        a shared one, all processes in the container's cgroup are signalled, if it has one.
         """
         everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)

@@ -46,9 +46,11 @@ _START_ERROR: Final = 128
 
 
 class ContainerManager:
-    """The containers of one node. ``engines`` maps each runtime handler name to crun or runc, and "" is the
-    default handler. ``folder`` holds the OCI bundles, and ``sandboxes`` maps IDs to sandbox records.
-    ``new_id`` generates container IDs. ``on_exit`` is called when a container exits.
+    """The containers of one node.
+
+    - ``engines``: crun or runc, by runtime handler name ("" is the default).
+    - ``folder``: the directory of the OCI bundles.
+    - ``sandboxes``: the sandbox records, by ID.
     """
 
     can_map_files = True
@@ -81,8 +83,8 @@ class ContainerManager:
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the containers that a previous process created. Pass ``is_new=True`` if the node's
-        namespaces were just created, in which case none of these containers is still running.
+        """Recovers the containers that a previous process created. ``is_new`` means that the node's
+        namespaces were just created, so no old container is still running.
         """
         self.folder.mkdir(mode=0o700, exist_ok=True)
         for container_id, record in records.load_records(self.folder, ContainerRecord):

@@ -1,5 +1,5 @@
-"""Finds the host's mounted disks other than ``/``, to expose them to containers that use the host's files as
-their image (``--host-image``). Does no I/O.
+"""Finds the host's mounted disks other than ``/``, for containers that run on the host's files
+(``--host-image``). Does no I/O.
 """
 
 from typing import Final

@@ -43,9 +43,8 @@ class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
 
 
 class HostImageService:
-    """An image service that uses the host's files in place of the images that match ``rules``. All other
-    images come from the image service ``others``. So do images that are configured to run a host program, as
-    reported by ``has_program(image)``.
+    """An image service that substitutes the host's files for images that match ``rules``, unless
+    ``has_program(image)`` is true. It delegates all other images to the service ``others``.
     """
 
     def __init__(
@@ -97,9 +96,8 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a container that uses the host's files as its image. The user's
-    activated virtual environment is preferred to the one that ``kube`` runs in, which may be a private one
-    created by pipx.
+    """Returns the environment variables for a container that runs on the host's files. Prefers the user's
+    active virtualenv, because ``kube`` itself may run in a private pipx one.
     """
     variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)

@@ -37,11 +37,10 @@ def resolve_seccomp_profile(
 
 
 def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR_PROFILES_FILE) -> str:
-    """Returns the name of a container's AppArmor profile, or an empty string for no profile. Raises
-    RuntimeServiceError.
+    """Returns the name of a container's AppArmor profile, or "" for none. ``known`` is the kernel's list of
+    loaded profiles. Raises RuntimeServiceError.
 
-    ``known`` is the kernel's file that lists the loaded AppArmor profiles. This runtime does not load any
-    profiles. As its default, it uses a profile that another container runtime on the host has loaded.
+    This runtime loads no profiles, so it borrows its default from another container runtime on the host.
     """
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:

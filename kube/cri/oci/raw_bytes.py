@@ -22,9 +22,8 @@ _SHELL_ASSIGNMENT_PATTERN: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_shell_for_non_utf8_bytes(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps a process spec in a shell command that restores the non-UTF-8 bytes in its arguments and
-    environment. If a variable has a name such as ``a.b``, the spec is not wrapped, because the shell might
-    drop that variable.
+    """Wraps a process spec in a shell command that restores its non-UTF-8 bytes. Returns the spec unchanged
+    if a shell might drop one of its environment variables, such as ``a.b``.
     """
     if not all(_SHELL_ASSIGNMENT_PATTERN.match(each) for each in process["env"]):
         return process

@@ -20,9 +20,8 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 makes ``mount`` use the old system call. The
-newer one (the default since util-linux 2.39) limits each option to 256 bytes, which fits only 53 layers in
-``lowerdir``.
+"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 selects the old mount system call, because the
+new one (util-linux 2.39+) limits ``lowerdir`` to 256 bytes, or 53 layers.
 """
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
@@ -73,11 +72,11 @@ umount -l "$PWD"
 """A script that builds a container's root file system from the host's files, with one overlay per top-level
 directory.
 
-A directory that contains mounts is bind-mounted instead, because it can't be overlaid in a user namespace.
-The container's writes to such a directory change the host's files, with the user's permissions.
+A directory that contains mounts can't be overlaid in a user namespace, so it is bind-mounted. Writes to it
+change the host's files.
 
-The bind mounts also bring along the root file systems of other containers. The script unmounts these copies,
-or each new container would double the number of mounts.
+Those bind mounts include other containers' root file systems. The script unmounts them, or each new container
+would double the number of mounts.
 """
 
 
@@ -101,8 +100,8 @@ async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Seque
 
 
 def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
-    """Returns the extra overlay mount option that is needed in a user namespace. The option makes overlayfs
-    read its opaque-directory markers from ``user.*`` extended attributes (see ``kube.cri.images.unpack``).
+    """Returns the ``userxattr`` mount option if overlayfs runs in a user namespace. Layers unpacked there
+    keep their overlayfs metadata in ``user.*`` extended attributes.
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 

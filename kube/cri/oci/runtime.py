@@ -43,11 +43,8 @@ rm -rf --one-file-system "$0" "$@"
 
 
 class OciRuntime:
-    """Implements RuntimeService. ``machine`` must be started, and its directory also holds the runtime's
-    files.
-
-    A pod's runtime handler is an engine name, ``crun`` or ``runc``. ``make_containers`` takes the same
-    arguments as ``ContainerManager``.
+    """Implements RuntimeService with crun or runc, as selected by a pod's runtime handler. ``machine`` (the
+    node's Linux namespaces) must already be started.
     """
 
     supports_recursive_read_only = True
@@ -111,8 +108,8 @@ class OciRuntime:
     # Runtime lifecycle
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the sandboxes and containers that a previous process created. Pass ``is_new=True`` if the
-        node's namespaces were just created, in which case none of these containers is still running.
+        """Recovers the sandboxes and containers that a previous process created. ``is_new`` means that the
+        node's namespaces were just created, so no old container is still running.
         """
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.version = await self._engines[""].version()

@@ -18,19 +18,17 @@ SPECS_DIR: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL_SPEC_FILE: Final = "original.json"
-"""The file that keeps a container's original process spec if the spec had to be rewritten because of
-non-UTF-8 bytes.
-"""
+"""The file that keeps a container's original process spec when non-UTF-8 bytes force a rewrite."""
 
 
 def write_oci_spec(
     machine: NodeLinuxNamespaces, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
-    """Writes a spec to the node's tmpfs, and makes ``link`` a symlink to it. Returns the file's path as seen
-    from this process. Raises OSError.
+    """Writes a spec to the file ``name`` on the node's tmpfs, and makes ``link`` a symlink to it. Returns the
+    file's host path. Raises OSError.
 
-    ``name`` is the file name. ``content`` is a full OCI spec for ``config.json``, and a process spec for any
-    other file. The container's root file system must already be mounted.
+    ``content`` is a process spec, or a full OCI spec if the name is ``config.json``. The container's root
+    file system must already be mounted.
     """
     inside = SPECS_DIR / container_id / name
     file = machine.to_host_path(inside)

@@ -28,8 +28,8 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The mounts that the kubelet adds to containers. They keep their requested paths. Volumes are mounted
-elsewhere, because they could hide a host program.
+"""The kubelet's own mounts, which keep their requested paths. All other volumes are moved, so that they can't
+hide a host program.
 """
 
 
@@ -123,9 +123,8 @@ def build_program_config(
     folder: str,
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """Adapts the container config to run a host program, using this process's environment and working
-    directory. ``files`` are single-file mounts that must keep the file name from their container path. Does
-    no I/O.
+    """Adapts the container config to run a host program. ``files`` are single-file mounts whose file name
+    must be preserved. Does no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

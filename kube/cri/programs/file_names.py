@@ -16,8 +16,8 @@ def is_renamed_file_mount(mount: Mount) -> bool:
 
 
 def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
-    """Makes each mounted file available on the host under the file name that it has in the container, using a
-    symlink where the names differ. Returns the config with the new host paths. Raises OSError.
+    """Creates symlinks so that each mounted file has the same name on the host as in the container. Returns
+    the config with the new host paths. Raises OSError.
     """
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):

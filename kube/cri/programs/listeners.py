@@ -1,8 +1,7 @@
-"""Checks whether a pod's program is the one that listens on a host port.
+"""Checks that a host port belongs to a pod's program before connections are forwarded to it. Otherwise,
+cluster users could reach any service on the host.
 
-Connections to a pod's port are forwarded to the host only if it is. Otherwise, cluster users could reach any
-local service on the host. The check works only on Linux. On other systems, only ports that the cluster
-assigned to the program are forwarded.
+The check works only on Linux. Elsewhere, only ports that the cluster assigned to the program are forwarded.
 """
 
 from collections.abc import Iterator

@@ -61,8 +61,8 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Callbacks that let a coroutine launch a pod's process itself. The fault injection command ``kube
-    shake`` uses them, so that it can kill and restart that process.
+    """Callbacks for a coroutine that launches a pod's process itself, as the fault injection command ``kube
+    shake`` does.
     """
 
     command: Callable[[Sequence[str]], list[str]]

@@ -32,8 +32,8 @@ PREFIX: Final = "sim.kube-actors.dev/"
 KWOK_USAGE_PREFIX: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""The annotation that lists the containers without a defined simulated behaviour. These containers fail,
-unless they run a host program. The kubelet sets it only if the simulation's ``strict`` option is on.
+"""The annotation that lists the containers to fail because a ``strict`` simulation defines no behaviour for
+them. Containers that run a host program are exempt.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
@@ -177,9 +177,8 @@ def resolve_behaviour(
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
-    """Returns the behaviour for one start of a simulated container. ``attempt`` is 0 for the first start.
-    ``who`` is the pod's name, which is combined with the ``seed`` annotation to seed random values. Raises
-    BehaviourError.
+    """Returns the behaviour for one start of a simulated container. ``attempt`` counts starts from 0, and
+    ``who`` is the pod's name. Raises BehaviourError.
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default

@@ -32,9 +32,7 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
     exists: bool = True
     """If false, every pull fails."""
     pull_time: AnyTime = 0.0
-    """How long a pull takes. Setting this makes nodes pull the image. Otherwise, every node already has
-    it.
-    """
+    """How long a pull takes. With the default of 0, an existing image is already on every node."""
     node: str = "*"
     """A pattern for the names of the nodes that the rule applies to. ``*`` matches any text."""
 

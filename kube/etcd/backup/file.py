@@ -28,9 +28,7 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""A bbolt file's size is a multiple of this. If a file is 32 bytes longer than such a multiple, etcd's tools
-treat its last 32 bytes as a SHA-256 digest.
-"""
+"""A bbolt file's size is a multiple of this. etcd's tools treat 32 extra bytes at the end as a SHA-256 digest."""
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
@@ -70,7 +68,7 @@ class Backup(Struct, frozen=True):
 def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
     """Yields the backup in chunks of at most CHUNK_BYTES. The last chunk ends with the digest.
 
-    Producing one item takes at most a few milliseconds. If no chunk is ready by then, the item is b"".
+    During slow steps, yields b"" every few milliseconds, so that the caller can do other work.
     """
     state = _get_snapshot_state(snapshot)
     preparing = build_buckets(snapshot, state)
@@ -190,8 +188,8 @@ _ARCHIVE_SIGNATURES: Final = (
     (0, b"BZh", "bunzip2"),
     (257, b"ustar", "tar -x"),
 )
-"""The signatures of archive formats, as (offset, magic bytes, command to unpack). They detect a backup that
-must be unpacked first. An unpacked backup starts with zeros.
+"""Signatures that detect a backup that is still compressed or archived, as (offset, magic bytes, command to
+unpack). A plain backup starts with zeros.
 """
 
 

@@ -17,22 +17,19 @@ PRUNE_BATCH_SIZE: Final = 1_000_000
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:
-    """Returns the cluster ID for a restored store. ``digest`` is the backup's hash, and ``fresh`` is the ID
-    that an empty store with the same members would have.
-
-    The ID depends on the backup, so that a member that starts empty or from another backup can't join the
-    cluster.
+    """Returns the cluster ID for a restored store. It mixes the backup's ``digest`` into ``fresh``, the ID
+    that an empty store would have. Only members restored from the same backup can therefore join.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
 
 
 def bump_revision(backup: Backup, amount: int) -> Backup:
-    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted. Raises
-    BackupError if the new revision would be too large.
+    """Returns the backup with its revision raised by ``amount`` and its history compacted. Raises BackupError
+    if the revision would overflow.
 
-    Clients may have seen revisions newer than the backup. Raising the revision keeps it from going backwards
-    for them. The compaction makes their watches fail instead of silently missing changes.
+    This protects clients that saw changes after the backup. Their revision does not go backwards, and their
+    watches fail instead of silently missing changes.
     """
     kv = KVStore.restore(backup.contents.state.kv)
     if kv.revision + amount > LAST_REVISION:
@@ -49,11 +46,11 @@ def bump_revision(backup: Backup, amount: int) -> Backup:
 
 
 def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
-    """Returns the first snapshot of a restored store, with the backup's state and the Raft configuration
-    ``conf``. ``members`` overrides the membership fields of StateSnapshot.
+    """Returns the first snapshot of a restored store. ``conf`` is the Raft configuration, and ``members``
+    overrides the membership fields of ``state``.
 
-    The snapshot has log index 1, so the log starts at 2. This makes the leader send a snapshot to any member
-    that joins later, which needs one because the backup's data is not in the log.
+    The snapshot takes log index 1. This forces the leader to send new members a snapshot, which they need
+    because the backup's data is not in the log.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     return Snapshot(1, 1, conf, own)

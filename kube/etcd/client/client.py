@@ -54,9 +54,7 @@ RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLea
 _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
 _REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""The linearizable methods. The revision in their response is at least the highest one that the client saw
-before sending the request.
-"""
+"""The linearizable methods. Their responses never have an older revision than the client saw before the request."""
 
 
 class EtcdClient:
@@ -230,8 +228,8 @@ class EtcdClient:
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
-        """Validates and records a response header. Raises StoreReplacedError if the cluster ID has changed,
-        or if the revision went back below ``floor``, a revision that the client has already seen.
+        """Validates and records a response header. Raises StoreReplacedError if the cluster ID has changed or
+        the revision is below ``floor``, a revision seen earlier.
         """
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header

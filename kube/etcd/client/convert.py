@@ -44,8 +44,8 @@ Message: TypeAlias = Any
 class EtcdMessageConverter:
     """Converts requests and results to and from protobuf messages, adding and stripping the key ``prefix``.
 
-    ``scope`` is the (key, range_end) pair that covers all keys under the prefix. ``pulse`` is a dummy key.
-    The client writes it to advance the revision of watches that get no other events.
+    - ``scope``: the (key, range_end) pair that covers the whole prefix.
+    - ``pulse``: a dummy key that the client writes to advance the revision of idle watches.
     """
 
     def __init__(self, prefix: bytes) -> None:
@@ -58,8 +58,8 @@ class EtcdMessageConverter:
     # ---- keys
 
     def add_prefix_to_key(self, key: bytes) -> bytes:
-        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would see the
-        prefixed key and accept it.
+        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect behind
+        the prefix.
         """
         if not self._cut:
             return key

@@ -1,7 +1,7 @@
-"""Distributes the events of one etcd watch stream, called the feed, to all of this client's watches.
+"""Distributes the events of one etcd watch stream (the "feed") to all of this client's watches.
 
-The feed carries every change under the key prefix, in order. A watch that has caught up is therefore at the
-feed's revision, whatever its key range. This module does no I/O; the ``watches`` module reads the stream.
+The feed carries every change under the key prefix, so its revision is valid for watches on any key range.
+This module does no I/O; the ``watches`` module reads the stream.
 """
 
 import asyncio
@@ -43,9 +43,7 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision that the watch must reach before it is sent a progress notification. It is 0 if no
-        notification was requested.
-        """
+        """The revision at which to send this watch a progress notification, or 0 if none was requested."""
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress

@@ -225,11 +225,11 @@ class Etcd3Store(RangeReader):
             call.cancel()
 
     async def status(self) -> StoreStatus:
-        """Returns the status of the member that responds. ``db_size`` and ``db_size_in_use`` both hold etcd's
-        in-use database size. ``compact_revision`` is the latest compaction that this client knows of.
+        """Returns the status of the member that responds. Both size fields hold etcd's in-use size, and
+        ``compact_revision`` is the latest one known to this client.
 
-        Some etcd versions report the member list and database sizes only to the root user. For other users,
-        this method reports the responding member as the only member and the leader.
+        Some etcd versions deny non-root users the member list and sizes. The responding member is then
+        reported as the leader and only member.
         """
         client = self._client
         key, range_end = self._convert.scope

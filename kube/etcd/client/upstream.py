@@ -1,15 +1,12 @@
 """A single etcd watch that survives reconnects. It yields every change in a key range in order, and never
 splits the events of one revision.
 
-When a stream ends, the watch resumes on another member after the last complete revision.
+After a disconnect, it resumes on another member after the last complete revision. Progress notifications are
+not trusted for this, because before etcd 3.4.31 and 3.5.13 they could overtake events (etcd issues 15220,
+17507).
 
-Progress notifications are not used to find that revision. Before etcd 3.4.31 and 3.5.13, they could arrive
-ahead of the events that they cover (etcd issues 15220, 17507).
-
-A live watch, which needs only future events, is created without a start revision. etcd then starts it at the
-current revision, and reports that revision in the response header (``recvLoop`` in ``v3rpc/watch.go``).
-
-An explicit start revision could be compacted before etcd has sent its events, which would cancel the watch.
+A watch for future events only is created without a start revision. An explicit revision could be compacted
+right away, which would cancel the watch.
 """
 
 import asyncio
@@ -39,10 +36,11 @@ log = get_logger(__name__)
 
 
 class WatchCursor(Struct):
-    """The position of a watch. ``error`` is the error that ended the watch's last gRPC stream, if any.
+    """The position of a watch.
 
-    If ``is_live`` is true, the watch starts at etcd's current revision instead of replaying history. The flag
-    is cleared once the watch is established. Events before ``next_revision`` are always dropped.
+    - ``next_revision``: older events are dropped.
+    - ``is_live``: start at etcd's current revision, without history. Cleared once the watch is established.
+    - ``error``: the error that ended the last gRPC stream, if any.
     """
 
     next_revision: int

@@ -32,8 +32,8 @@ FORCE_PROGRESS_DELAY = 0.02
 produces an event, which advances the watch to etcd's current revision.
 """
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""Replaces ``FORCE_PROGRESS_DELAY`` if the client has no key prefix. Such a client receives an event for
-every etcd revision, so it can wait longer before it forces an event by writing a dummy key.
+"""Replaces ``FORCE_PROGRESS_DELAY`` for a client without a key prefix. It can wait longer, because every etcd
+revision sends it an event.
 """
 
 log = get_logger(__name__)
@@ -101,8 +101,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the shared etcd watch stream. If none is open, opens one at revision ``now`` or later.
-        Cancelling this call does not close the new stream; the periodic cleanup does.
+        """Returns the shared etcd watch stream, opening it at revision ``now`` or later if needed. If this
+        call is cancelled, the periodic cleanup closes the unused stream.
         """
         while True:
             if self._closed:
@@ -229,10 +229,10 @@ class WatchManager:
             self._tasks.start(self._force_progress_notification(), name="progress")
 
     async def _force_progress_notification(self) -> None:
-        """Writes a dummy key while a watch is waiting for progress and no events arrive.
+        """Writes a dummy key to produce an event for watches that are waiting for a progress notification.
 
-        Without the write, the watch might never reach etcd's newest revision. That revision may have changed
-        only keys outside of the prefix, or may already be compacted.
+        Otherwise, they might never reach etcd's newest revision, which may be compacted or may affect only
+        keys outside the prefix.
         """
         everywhere = not self._convert.prefix
         try:

@@ -1,12 +1,8 @@
-"""Bootstraps a member, either in a new store from a static member list or in a running store that it was
-added to.
+"""Bootstraps a member, either in a new store or in a running store that it was added to.
 
-A member must never restart with an empty log, because it would lose entries that it has acknowledged. A data
-directory prevents this.
-
-Without a data directory, restarts are detected instead. At each start, the member announces a random
-incarnation number to its peers. If a peer already knows a different number, the member refuses to start. This
-is like etcd's error "has already been bootstrapped".
+A member must never restart with an empty log, because it would lose entries that it has acknowledged. So a
+member without a data directory sends its peers a random number (its "incarnation") at each start. If a peer
+remembers a different number, the member refuses to start, like etcd's "has already been bootstrapped".
 """
 
 import asyncio
@@ -128,8 +124,8 @@ async def check_not_bootstrapped(
 ) -> None:
     """Asks the peers whether this member has been started before, and raises BootstrapError if so.
 
-    The request omits the cluster ID, so that peers that were restored from a backup also respond. A restore
-    changes the cluster ID, and peers reject requests with the wrong ID.
+    The request omits the cluster ID. Peers that were restored from a backup have a new ID, and would reject
+    the old one.
     """
 
     def was_started_before(response: MembersResponse) -> bool:
@@ -188,11 +184,10 @@ async def announce_member_incarnation(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Announces this member's incarnation, a random number that changes at each start. Waits until all other
-    members have recorded it. Used for a new in-memory store.
+    """Sends all peers a random number that identifies this start of an in-memory member, and waits until they
+    have recorded it. Raises BootstrapError if a peer remembers an earlier start.
 
-    ``waiting`` is called once for each member that is not responding yet, with its URL. Raises BootstrapError
-    if a peer knows this member from an earlier start.
+    ``waiting`` is called once with the URL of each peer that is not responding yet.
     """
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, PeerConnectionPurpose.MEMBERS, incarnation=incarnation)

@@ -105,8 +105,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # Fail the proposals whose log entries this member has already applied, because their results are
-        # unknown. This happens if a snapshot with those entries arrived before the leader's response.
+        # If a snapshot overtook the leader's response, some of these proposals may already be applied. Their
+        # results are unknown, so fail them.
         self._proposals.fail_proposals_up_to_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

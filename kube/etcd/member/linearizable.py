@@ -14,8 +14,8 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a read index. Timeout checks run periodically and are numbered.
-    ``last_sweep`` is the number of the check at which this read times out.
+    """A read that is waiting for a read index. It times out when the count of periodic timeout checks reaches
+    ``last_sweep``.
     """
 
     future: "asyncio.Future[Member]"
@@ -42,11 +42,11 @@ class LinearizableReads:
         return len(self._asked) + len(self._waiting)
 
     async def wait_for_read_index(self, sweeps: int) -> Member:
-        """Waits until the local member has applied every write that was acknowledged before this call.
-        Returns the local Member. Don't store the result, because the Member object may be replaced later.
+        """Waits until the local member has applied all previously acknowledged writes, and returns that
+        Member. Don't store it, because it may be replaced later.
 
-        ``sweeps`` is the timeout, counted in calls to ``retry_or_fail_timed_out_reads``. Raises the error
-        given to that method or to ``fail_all``.
+        The wait times out after ``sweeps`` calls to ``retry_or_fail_timed_out_reads``. Raises the error
+        passed to that method or to ``fail_all``.
         """
         loop = asyncio.get_running_loop()
         reader = _PendingRead(loop.create_future(), self._sweep + sweeps)

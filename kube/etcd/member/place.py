@@ -25,10 +25,8 @@ def load_member_table(storage: StableStorage) -> MemberTable:
 
 
 def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
-    """Raises BootstrapError if ``member`` is being started with another member's address and name.
-
-    ``urls`` are the advertised peer URLs of ``member``. If the other member has not published its name yet,
-    only the URLs are compared. etcd has no such check.
+    """Raises BootstrapError if the ``name`` and peer ``urls`` given for ``member`` belong to another member.
+    If that member has no name yet, only the URLs are compared. etcd has no such check.
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:

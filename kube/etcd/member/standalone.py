@@ -88,10 +88,10 @@ class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
 
 
 def initial_snapshot(table: MemberTable) -> Snapshot:
-    """Returns the snapshot that every member of a new store starts with.
+    """Returns the snapshot that every member of a new store starts with. It holds the initial member list.
 
-    The initial member list is in this snapshot, not in the log, and the log begins at index 2. This forces
-    the leader to send a snapshot to every member that joins later, so that it learns the member list.
+    The log begins at index 2, which forces the leader to send new members a snapshot and with it the member
+    list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -395,7 +395,7 @@ class MemberClientRequestHandler(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # if it was a learner, an earlier try already promoted it
+                raise  # for a former learner, the error means that an earlier attempt succeeded
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""

@@ -58,9 +58,9 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a request for the member list.
 
-    ``known`` lets the requester detect that it has run before. A member without a data directory sends a new
-    random number (``Hello.incarnation``) at each start, and ``known`` is the first such number that the
-    responder received. It is 0 if the responder itself has restarted and may have forgotten the number.
+    ``known`` is the first ``Hello.incarnation`` that the responder received from the requester. A mismatch
+    tells the requester that it has run before. The value is 0 if the responder has restarted and may have
+    forgotten it.
     """
 
     cluster: int

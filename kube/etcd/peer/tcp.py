@@ -246,9 +246,8 @@ class TCPNetwork:
             older.connection.abort("the member opened a newer one")
             self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # Connect to the peer even though it is not in the local member table yet. If the peer is the
-            # leader, it needs this member's responses before it can send the log entries that update the
-            # table.
+            # Connect to the peer even though it is not in the member table yet. It may be the leader, which
+            # can't update that table until this member responds.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:

@@ -62,9 +62,8 @@ class LockWaiterQueue:
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the oldest waiter key, which belongs to the lock holder or leader, and the revision of the
-        read. With a descending ``order``, returns the newest key instead. If ``newest`` is set, keys created
-        after that revision are ignored.
+        """Returns the oldest waiter key (the newest, if ``order`` is descending) and the revision of the
+        read. A nonzero ``newest`` excludes keys created after that revision.
         """
         found = await self._store.range(
             self.prefix,

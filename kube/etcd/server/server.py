@@ -46,9 +46,8 @@ SHUTDOWN_GRACE_SECONDS: Final = 1.0
 
 
 class EtcdServerConfig(Struct, frozen=True, kw_only=True):
-    """Server settings. ``max_request_bytes`` and ``max_txn_ops`` must match the store's. A client that is
-    silent for ``keepalive_interval`` seconds is pinged and must respond within ``keepalive_timeout`` seconds
-    (etcd's --grpc-keepalive-interval and --grpc-keepalive-timeout).
+    """Server settings. ``max_request_bytes`` and ``max_txn_ops`` must match the store's. The keepalive fields
+    are in seconds, and correspond to etcd's --grpc-keepalive-interval and --grpc-keepalive-timeout.
     """
 
     limits: Http2Limits = Http2Limits()

@@ -404,9 +404,8 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Choose the watches to send and the progress revision together, with no await in between.
-            # Otherwise, the progress notification could report a revision whose events have not been sent
-            # yet.
+            # Don't await between the next two statements, or a progress notification could overtake the
+            # events that it covers.
             round_, self._ready = self._ready, {}
             progress = self._pop_due_progress_revision()
             while self._control:

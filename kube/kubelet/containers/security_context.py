@@ -115,8 +115,8 @@ def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
 def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
-    The pod's range of host user IDs is one of 65,533, chosen by hashing its ``metadata.uid``. Two pods rarely
-    get the same range, so nodes that share a host don't need to coordinate.
+    A hash of ``metadata.uid`` picks one of 65,533 host ID ranges. Collisions are rare, so nodes that share a
+    host need not coordinate.
     """
     if pod.spec.host_users is not False:
         return UserNamespace()

@@ -235,8 +235,8 @@ class ContainerManager:
         return self.pod_directory(pod.metadata.uid) / "containers" / container / str(attempt)
 
     def add_termination_messages(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        """Adds the termination messages of exited containers to the status. Containers whose postStart hook
-        is still running (the IDs in ``hooked``) are reported as not yet running.
+        """Adds the termination messages of exited containers to the status. ``hooked`` lists the containers
+        that are still in their postStart hook; they are reported as not yet running.
         """
         spec = pod.spec
         policies = {each.name: each.termination_message_policy for each in all_containers(spec)}

@@ -37,11 +37,11 @@ from kube.kubelet.objects.watch import ObjectWatch
 RETRY_BACKOFF: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
-"""Heartbeat times are rounded so that many nodes write at once and the store can batch their writes. The
-rounding step is this fraction of the heartbeat interval.
+"""The fraction of the heartbeat interval to which heartbeat times are rounded, so that the store can batch
+the writes of many nodes.
 
-The value is deliberately not a round number. Otherwise, heartbeats would coincide with other timers and
-affect the order of events in a simulation.
+The value is deliberately irregular, so that heartbeats don't coincide with other timers and reorder a
+simulation's events.
 """
 MAX_STATUS_UPDATE_ATTEMPTS: Final = 5
 
@@ -185,8 +185,7 @@ class NodeHeartbeat:
         a multiple of ``_period``.
         """
         state = self._state
-        # Compare the image lists, because ``wait_for_change`` also returns after a pull of an image that the
-        # node already had.
+        # Compare the image lists, because a pull wakes this loop even if it adds no new image.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period

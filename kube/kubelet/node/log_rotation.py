@@ -59,8 +59,8 @@ def _file_size(path: Path) -> int:
 
 
 def _compress_and_prune_logs(log: Path) -> None:
-    """Compresses rotated log files and deletes the oldest ones. At most ``MAX_FILES - 2`` are kept, because
-    the file about to be rotated and the new active file also count toward the limit.
+    """Compresses rotated log files and deletes the oldest ones. Keeps ``MAX_FILES - 2``, to leave room for
+    the current log and its successor.
     """
     earlier = sorted(each for each in log.parent.glob(f"{log.name}.*") if each.suffix != ".tmp")
     surplus = max(0, len(earlier) - (MAX_FILES - 2))

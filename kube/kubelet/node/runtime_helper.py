@@ -54,8 +54,8 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Creates the pod's sandbox and returns its ID. A subclass may return None, which makes the caller
-        read the sandbox's status, including the pod's IP addresses, before it starts containers.
+        """Creates the pod's sandbox and returns its ID. A subclass may return None to make the caller read
+        the sandbox's status (and IPs) before it starts containers.
         """
         return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 

@@ -61,9 +61,12 @@ class NodeState:
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
-        """``helper`` creates the RuntimeHelper, and is required if containers need files on disk.
-        ``registrar`` is the API client that registers the Node. It may set node labels that a kubelet's own
-        client may not. ``simulation`` provides the annotations that control simulated pods.
+        """Creates the node's state.
+
+        - ``helper`` creates the RuntimeHelper. It is required if containers need files on disk.
+        - ``registrar`` is the API client that registers the Node. Unlike the kubelet's client, it may set
+          restricted labels.
+        - ``simulation`` provides the annotations that control simulated pods.
         """
         self.config = config
         self.runtime = runtime
@@ -74,8 +77,8 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR for the Node's first registration, if known in advance. If the Node is deleted and
-        registered again, this CIDR is not reused, because another node may have it by then.
+        """The pod CIDR for the Node's first registration, if known. Later registrations don't reuse it,
+        because another node may have taken it.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None

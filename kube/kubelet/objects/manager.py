@@ -56,9 +56,10 @@ class ReferencedObjectReader:
 
 
 class _PodsWaitingForObject(NamedTuple):
-    """The pods that are waiting for one object to change. ``seen`` is the object's last known resource
-    version, or empty if it was missing. ``pods`` maps each pod UID to a flag: whether deleting the object
-    also counts as a change.
+    """The pods that are waiting for one object to change.
+
+    - ``seen``: the object's last known resource version, or "" if it was missing.
+    - ``pods``: for each pod UID, whether a deletion counts as a change.
     """
 
     seen: str
@@ -95,8 +96,8 @@ class PodDependencyWatcher:
         *,
         deletion: bool = False,
     ) -> None:
-        """Watches an object, and calls ``changed`` once with the pod's UID when the object differs from the
-        version ``seen``. Deleting the object triggers the call only if ``deletion`` is true.
+        """Calls ``changed`` once with the pod's UID when the object differs from the version ``seen``. A
+        deletion counts only if ``deletion`` is true.
         """
         if not reference.name:  # an object with an empty name can never exist
             return

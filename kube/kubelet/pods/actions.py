@@ -47,9 +47,8 @@ class KillAction(Struct, frozen=True):
 class PodActions(Struct, frozen=True):
     """The actions for one step of a pod sync.
 
-    If ``finished`` is true, no container will run again, so any running sidecars must be stopped. If
-    ``reset`` is true, all containers must be removed (see ``container_removal_order``) and restarted in the
-    same sandbox.
+    - ``finished``: no container will run again, so stop the sidecars.
+    - ``reset``: remove all containers and restart them in the same sandbox.
     """
 
     create_sandbox: bool = False
@@ -117,9 +116,8 @@ def _exit_restarts_all_containers(container: Container, known: ContainerStatus |
 
 
 def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
-    """Returns all containers in the order in which RestartAllContainers removes them. The containers whose
-    exit triggered the restart come last. If the kubelet restarts midway, it still finds them and resumes the
-    removal.
+    """Returns the containers in the order in which RestartAllContainers removes them. The containers that
+    triggered the restart come last, so that a restarted kubelet still sees the trigger and resumes.
     """
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []
@@ -131,8 +129,8 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
 
 
 def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
-    """Returns the actions that start a new pod's first containers. Returns an empty tuple if the pod has had
-    containers before. Those are restarted in a later step, once the new sandbox exists.
+    """Returns the actions that start a new pod's first containers. For a pod that already had containers,
+    returns none; a later sync step restarts them.
     """
     if status.containers:
         return ()

@@ -64,8 +64,8 @@ WaitingReasons = Mapping[str, tuple[str, str]]
 
 
 class PodStatusInputs(Struct, frozen=True):
-    """Everything besides the pod that is needed to compute its status. ``ended`` is an optional (phase,
-    reason, message) to report instead of the computed values, for example when the pod is past its deadline.
+    """The inputs to a pod's status, besides the pod itself. ``ended`` optionally overrides the (phase,
+    reason, message), for example after the pod's deadline.
     """
 
     runtime: RuntimeStatus
@@ -97,8 +97,8 @@ def build_api_container_status(
     *,
     ends: bool = False,
 ) -> ApiStatus:
-    """Builds a container's API status. ``ends`` is true for a non-sidecar init container. Such a container is
-    ready once it exits with code 0.
+    """Builds a container's API status. ``ends`` marks a non-sidecar init container, which is ready once it
+    exits with code 0.
     """
     known = facts.runtime.find_container_status(container.name)
     before = next((status for status in old if status.name == container.name), None)
@@ -234,8 +234,8 @@ def _last_termination_state(
         return _RESTART_ALL_TERMINATED_STATE
     if before is None:
         return _NO_STATE
-    # Check whether the old status belongs to another container instance. Ignore the ID's ``runtime://``
-    # prefix, which differs if the pod was copied from a real cluster.
+    # Check whether the old status is from an earlier container. ``endswith`` ignores the ``runtime://``
+    # prefix, which differs for pods copied from a real cluster.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state

@@ -126,10 +126,8 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod, and deletes it if its static pod does not exist.
-
-        A simulated node that was copied from a real cluster keeps its mirror pods, because the static pod
-        manifests are not copied.
+        """Handles a change to a mirror pod. A mirror without a static pod is deleted, except on nodes copied
+        from a real cluster, which lack the manifests.
         """
         running = self._running.get(_pod_key(mirror))
         if running is None:

@@ -202,7 +202,7 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # None if the stop failed, which has its own retry
+        if self._kill is not None:  # a failed stop resets `_kill` and schedules its own retry
             self._schedule_sync(due - self._node.clock.now())
 
     def _effective_grace_period(self) -> float:
@@ -288,7 +288,7 @@ class PodWorker:
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # ``update`` will skip this version as already seen
+                self._dirty = True  # the watch event for this write will not trigger a sync
 
     # Notifications from the kubelet
 

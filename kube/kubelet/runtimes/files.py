@@ -50,9 +50,10 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts. ``defaults`` and ``services`` are
-        additional environment variables, which the container's own variables override. The container's
-        variables may use ``$(NAME)`` to refer to those in ``services``.
+        """Resolves the container's environment, command and mounts.
+
+        ``defaults`` and ``services`` are extra environment variables that the container can override. Its own
+        variables can refer to ``services`` with ``$(NAME)``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)

@@ -36,8 +36,8 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     pods: tuple[PodRule, ...] = ()
     """Rules that define the simulated behaviour of pods, unless a pod's own annotations define it."""
     strict: bool = False
-    """If true, a container fails immediately if its behaviour is undefined. Behaviour is defined by a pod
-    annotation, a rule in ``pods``, or a program on the host that runs in place of the image.
+    """If true, a container fails immediately unless its behaviour is defined by a pod annotation, a rule in
+    ``pods``, or a host program.
     """
     images: tuple[ImageScript, ...] = ()
     """Rules that make image pulls slow or make them fail."""

@@ -43,10 +43,10 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     """A failure that is injected into all matching nodes. Random times are drawn separately for each node.
     Raises FieldError if a value is invalid.
 
-    ``power``: the machine turns off, loses its containers, and restarts after ``duration``. ``partition``: no
-    request or watch passes between the node and the API server, but its containers keep running.
-    ``heartbeats``: only the writes of the Lease and the Node status are blocked. ``slow``: containers start
-    later, and requests take longer.
+    - ``power``: the machine loses its containers and restarts after ``duration``.
+    - ``partition``: the node can't reach the API server, but its containers keep running.
+    - ``heartbeats``: only Lease and Node status writes are blocked.
+    - ``slow``: containers start later, and requests take longer.
     """
 
     kind: FailureKind = "power"

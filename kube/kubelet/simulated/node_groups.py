@@ -105,8 +105,8 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def initial_node_configs(
         self, first: int, make: Callable[[int], KubeletConfig]
     ) -> Iterator[KubeletConfig]:
-        """Yields the kubelet configurations of the initial nodes, which are numbered from ``first``.
-        ``make(n)`` returns the default configuration for node n.
+        """Yields a kubelet configuration for each initial node. The defaults come from ``make(first)``,
+        ``make(first + 1)`` and so on.
         """
         for number in range(self.count if self.adopt else max(self.count, self.min)):
             zone = self.zones[number % len(self.zones)] if self.zones else ""
@@ -152,7 +152,7 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
     scale_down_unneeded_time: AnyTime = 600.0
     """How long a node must be unneeded before it is removed, in seconds or as a string such as ``10m``."""
     scale_down_delay_after_add: AnyTime = 600.0
-    """How long no node is removed after a scale-up, in seconds or as a string such as ``10m``."""
+    """How long scale-down is paused after a scale-up, in seconds or as a string such as ``10m``."""
 
     def __post_init__(self) -> None:
         for name in self.expanders:

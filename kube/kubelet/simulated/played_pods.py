@@ -170,8 +170,8 @@ def _container_behaviour_if_valid(
 
 
 def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus) -> ContainerRunBehaviour:
-    """Returns the simulated behaviour that the pod's annotations define for the container. Repeated calls
-    give the same result. Raises RuntimeServiceError if an annotation is invalid.
+    """Returns the container's simulated behaviour, as defined by the pod's annotations. The result is
+    deterministic. Raises RuntimeServiceError if an annotation is invalid.
     """
     kind = "init" if container in pod.spec.init_containers else ""
     variables = tuple((each.name, each.value) for each in container.env)

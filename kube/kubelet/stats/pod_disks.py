@@ -75,8 +75,10 @@ class PodDiskStats:
         return replace(found, pods=tuple(completed))
 
     def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
-        """Yields (volume, path) for each of the pod's volumes that has a directory. Volumes other than PVCs
-        are accessed through the node's mount namespace, because tmpfs volumes are visible only there.
+        """Yields (volume, path) for each of the pod's volumes that has a directory.
+
+        Paths other than those of PVCs lead through the node's mount namespace, because tmpfs volumes are
+        visible only there.
         """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:

@@ -50,9 +50,7 @@ class UsageCollector:
     def __init__(self, node: NodeState) -> None:
         self._node = node
         self._samples: Samples = {}
-        """Maps each container or sandbox ID to its last CPU sample and the usage rate computed from that
-        sample. The key for the node is an empty string.
-        """
+        """The last CPU sample and usage rate, by container or sandbox ID. The node's own entry has the key ""."""
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
         """Each container's last CPU sample after KWOK's ResourceUsage objects were applied, by container ID."""

@@ -41,9 +41,9 @@ _PROPAGATION: Final = {
 
 
 class InMemoryVolumeStorage(NamedTuple):
-    """The in-memory storage that keeps Secrets and tokens off the disk. ``folder(uid)`` returns a pod's
-    private directory inside the node. ``reach(path)`` converts a path inside the node to one that this
-    process can open.
+    """The in-memory storage that keeps Secrets and tokens off the disk.
+    - ``folder(uid)`` returns a pod's private directory, as the node sees it.
+    - ``reach(path)`` translates such a path to one that this process can open.
     """
 
     folder: Callable[[str], Path]
@@ -192,9 +192,10 @@ class VolumeManager(ABC):
     async def refresh_projected_volumes(
         self, pod: Pod, objects: PodDependencyWatcher, warn: Callable[[str], None], *, changed: bool
     ) -> float | None:
-        """Rewrites the pod's projected volumes that are due, for example to renew a token. If ``changed`` is
-        true, rewrites all of them. If a write fails, the volume keeps its old files and ``warn`` is called
-        with the reason. Returns the wall time of the next refresh.
+        """Rewrites the pod's projected volumes that are due for a refresh, or all of them if ``changed`` is
+        true. Returns the wall time of the next refresh.
+
+        If a write fails, the volume keeps its old files and ``warn`` receives the reason.
         """
         mounted = self._pods.get(pod.metadata.uid)
         if mounted is None:
@@ -267,7 +268,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # the watch also reports changes made since the read
+            ) in seen:  # a change made since the object was read is reported too
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )

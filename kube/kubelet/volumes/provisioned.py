@@ -1,8 +1,8 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The PersistentVolumes show the same hostPath as in a kind cluster. Because all nodes share the host's file
-system, the data is actually kept in the cluster's directory. Only volumes that older kube-actors releases
-created are really at the hostPath.
+The data is kept in the cluster's directory, not at the PersistentVolume's hostPath, because all nodes share
+the host's file system. The hostPath only mimics a kind cluster. Volumes from older kube-actors releases are
+the exception: their data is at the hostPath.
 """
 
 from collections.abc import Awaitable, Callable, Collection

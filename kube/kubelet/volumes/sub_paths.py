@@ -31,11 +31,10 @@ for name in $2; do
     fi
 done
 """
-"""A shell script that resolves a subPath. It changes into the subPath's directory and sets ``$entry`` to the
-file's name, or to ``.`` for a directory. Later commands use relative paths, so a container can't redirect
-them by replacing a directory with a symlink.
+"""A shell script that changes into a subPath's directory, and sets ``$entry`` to the file name (``.`` for a
+directory). Later commands can then use relative paths, which a container can't redirect with a symlink.
 
-If a mount target is given (``$place``), missing directories are created with the volume's mode.
+If the mount target ``$place`` is set, missing directories are created with the volume's mode.
 """
 _BIND_MOUNT_SCRIPT: Final = f"""{_RESOLVE_SUB_PATH_SCRIPT}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -75,9 +74,10 @@ def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
 
 
 async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) -> Path:
-    """Bind-mounts a subPath at ``place``. ``place`` must end with ``VOLUME/CONTAINER/INDEX`` and be writable
-    only by the kubelet. Raises ValueError on failure. The error gives no details, so that it reveals nothing
-    about host files.
+    """Bind-mounts a subPath at ``place``, which must end with ``VOLUME/CONTAINER/INDEX`` and be writable only
+    by the kubelet.
+
+    Raises ValueError on failure. The message omits the cause, so that it reveals nothing about host files.
     """
     try:
         await run("sh", "-ec", _BIND_MOUNT_SCRIPT, "sh", str(volume), path, str(place))

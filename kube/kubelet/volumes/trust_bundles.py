@@ -15,7 +15,9 @@ from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
 BUNDLE_LIFETIME: Final = 75.0
-"""The assumed lifetime of a projected trust bundle, in seconds. The bundle is reread after 80% of this time."""
+"""The lifetime assumed for a trust bundle, in seconds. As with a token, the kubelet refreshes the bundle
+after 80% of its lifetime.
+"""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 

@@ -40,13 +40,12 @@ class Ruleset:
         self.servers: dict[ServicePortName, VirtualServer] = {}
         self._rules: dict[ServicePortName, ServicePortNftablesRules] = {}
         self._requested_verdicts: dict[Element, dict[ServicePortName, str]] = {}
-        """Maps each nftables map element to the verdict that each Service port requests for it. If several
-        Service ports claim the same element, the one whose name sorts first wins.
+        """The verdicts that Service ports request for each nftables map element. In a conflict, the port
+        whose name sorts first wins.
         """
         self._stale: dict[str, float] = {}
-        """Maps each unused chain to the time it became unused. Such a chain is emptied at once but deleted
-        only after a delay. Kernels before 6.2 refuse to delete a chain that an nftables map referenced just
-        before.
+        """The time at which each chain became unused. Unused chains are emptied at once but deleted later,
+        because kernels before 6.2 refuse to delete a recently referenced chain.
         """
 
     def update(self, changes: Changes, now: float) -> None:

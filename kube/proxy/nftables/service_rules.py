@@ -114,11 +114,11 @@ def _random_dnat_rule(endpoints: Sequence[Address], protocol: str, ip: str) -> s
 
 
 def _build_session_affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
-    """Builds session affinity rules. Returning clients are matched first. New clients are spread evenly over
-    the n endpoints: the first rule matches with probability 1/n, the next with 1/(n - 1), and so on.
-
-    If an endpoint's affinity set is full, its rule does not match a new client. The last rule is a fallback
-    that picks a random endpoint without affinity.
+    """Builds the session affinity rules, in this order:
+    - A known client goes to its previous endpoint.
+    - A new client gets one of the n endpoints. For an even spread, these rules match with probability 1/n,
+      1/(n - 1) and so on.
+    - A client that is left over because an affinity set is full goes to a random endpoint, without affinity.
     """
     lead = {
         name: f"update @{name} {{ {ip} saddr }} meta l4proto {protocol} dnat to {join_host_port(*endpoint)}"

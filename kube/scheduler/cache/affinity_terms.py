@@ -20,8 +20,8 @@ from kube.client.cache.lister import Lister
 _CACHE_SIZE: Final = 4096
 
 Key = tuple[str, bytes]
-"""A cache key for all of a pod's affinity terms: (the pod's namespace, serialized terms). The namespace is
-left empty if the terms mean the same in every namespace.
+"""The cache key for a pod's affinity terms: (pod namespace, serialized terms). The namespace is "" if the
+terms don't depend on it.
 """
 
 
@@ -97,7 +97,7 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """The term's unique ID: (cache key of the pod's list of terms, index in that list)."""
+    """The term's unique ID: (cache key of the pod's affinity terms, position among those terms)."""
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""

@@ -23,9 +23,7 @@ from kube.scheduler.cache.pod_facts import (
 )
 
 _MAX_CHANGE_LOG_POD_BYTES: Final = 64 << 10
-"""Removing a pod that is larger than this many bytes clears the cache's change log. Otherwise, the log entry
-would keep the large pod in memory.
-"""
+"""The maximum size of a removed pod that the change log may keep in memory. Removing a larger pod clears the log."""
 
 
 class AssignedPod(Struct, eq=False, gc=False):

@@ -1,10 +1,10 @@
-"""The state of the nodes as NumPy arrays (columns), one for each resource, label key and port. Each node has
-the same index in all columns, which the code calls its ``row``. The indexes of deleted nodes are reused.
+"""Stores node state in NumPy arrays ("columns"), one for each resource, label key and port. A node has the
+same index ("row") in every array. Indexes of deleted nodes are reused.
 
 An event updates only one node's entries, so its cost is independent of the cluster size.
 
-Code that caches results can read recent changes with ``changes_since_log_position``. It must recompute
-everything when the ``structure`` counter changes.
+Callers that cache results can update them from ``changes_since_log_position``. They must recompute everything
+when the ``structure`` counter changes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -59,12 +59,10 @@ def array_max(numbers: Ints) -> int:
 
 
 class NodeColumns:
-    """The state of all nodes as NumPy arrays, with one row per node.
-
-    ``size`` is the number of rows, used or free, and ``count`` is the number of nodes.
-
-    ``log`` holds the latest changes to pods and allocatable resources. Any other kind of change increments
-    the ``structure`` counter.
+    """The state of all nodes as NumPy arrays, with one entry per node.
+    - ``count`` is the number of nodes. ``size`` also includes unused entries.
+    - ``log`` holds the latest changes to pods and allocatable resources.
+    - ``structure`` is a counter that increases with every other kind of change.
     """
 
     def __init__(self, affinity: AffinityTermIndex) -> None:
@@ -127,8 +125,9 @@ class NodeColumns:
 
     @contextmanager
     def suppress_change_log(self) -> Iterator[None]:
-        """Turns off the change log for a ``with`` block. The block must undo all its changes before it ends.
-        It must not read cached results such as scores, because they won't reflect its changes.
+        """Turns off the change log during a ``with`` block, which must undo its own changes.
+
+        Don't read cached results, such as scores, inside the block: they are not updated.
         """
         log, base, versions = self.log, self._log_base, self.versions
         self.log, self.versions = [], versions.copy()
@@ -267,8 +266,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns the per-node allocatable and used amounts of all common resources and of those named in
-        ``requested``. The result is valid until ``self.structure`` changes.
+        """Returns the per-node allocatable and used amounts of the resources in ``requested``, and of all
+        resources stored as dense arrays. The result is valid until ``self.structure`` changes.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:

@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL_IPS_KEY: Final = "*"
-"""Used in place of an IP address in the key of a port's total count across all IP addresses."""
+"""The wildcard IP in the key that counts a port's uses on all addresses."""
 
 
 class PortColumns:

@@ -1,7 +1,7 @@
 """The allocatable and the requested amount of each resource on each node.
 
-Common resources are stored in dense arrays, and rare resources in dictionaries. Otherwise, a cluster in which
-every node has a resource of its own would need one mostly empty array per node.
+Common resources are stored in arrays. Rare resources are stored in dictionaries, because their arrays would
+be mostly empty.
 """
 
 from collections.abc import Iterable, Mapping

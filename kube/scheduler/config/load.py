@@ -82,11 +82,10 @@ class SchedulerConfiguration(Struct, frozen=True):
 def load_scheduler_config(
     source: bytes | Mapping[str, Any] | None, plugins: Mapping[str, PluginFactory] = EMPTY_MAP, name: str = ""
 ) -> SchedulerConfiguration:
-    """Loads a scheduler configuration. Raises ConfigurationError, which lists the errors and refers to the
-    file as ``name``.
+    """Loads a scheduler configuration. Raises ConfigurationError with a list of the errors.
 
-    ``plugins`` are out-of-tree plugins that profiles may enable. Without a source, the default profile
-    enables all of them.
+    ``name`` is the file name for error messages. ``plugins`` are out-of-tree plugins that profiles may
+    enable; if ``source`` is None, all of them are enabled.
     """
     registry = {**IN_TREE_PLUGINS, **{each: _to_plugin_factory(plugin) for each, plugin in plugins.items()}}
     if taken := next((each for each in plugins if each in IN_TREE_PLUGINS), None):
@@ -150,8 +149,8 @@ def _unknown_plugin_warnings(
 
 
 def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
-    """Returns a factory that takes (args, handle). If ``plugin`` is a class without an ``__init__``, the
-    factory ignores both.
+    """Returns a factory that takes (args, handle). A plugin class without an ``__init__`` is instantiated
+    without arguments.
     """
     require_non_async_function("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):

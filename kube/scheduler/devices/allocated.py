@@ -13,7 +13,9 @@ from kube.scheduler.devices.inventory import DeviceId
 class _InFlightAllocation(Struct, eq=False):
     allocation: AllocationResult
     group: str
-    """The PodGroup (``namespace/name``) whose pods may use this allocation before it is saved to the ResourceClaim."""
+    """The ``namespace/name`` of a PodGroup. Its pods may use this allocation even before the ResourceClaim is
+    updated.
+    """
     holders: int = 1
 
 

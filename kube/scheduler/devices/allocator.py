@@ -51,11 +51,10 @@ class DeviceAllocator(Struct, frozen=True, eq=False):
         requests: Sequence[Sequence[Sequence[ResolvedRequest]]],
         candidates: dict[int, CandidateDevices] | None = None,
     ) -> list[list[ChosenDevice]] | None:
-        """Returns the devices for each claim, or None if the node can't satisfy them. Raises AllocationError
-        or SelectorError.
+        """Returns the devices for each claim, or None if the node can't satisfy the claims. Raises
+        AllocationError or SelectorError.
 
-        ``candidates`` caches results from earlier searches, keyed by the ``id()`` of each request, and is
-        updated in place.
+        ``candidates`` is a cache, keyed by ``id(request)``, that the search reads and updates.
         """
         search = _AllocationSearch(self, node, claims, requests, {} if candidates is None else candidates)
         try:

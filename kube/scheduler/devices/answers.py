@@ -25,16 +25,16 @@ from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
 _UNKNOWN, _HAS, _LACKS, HAS_INVALID = range(4)
-"""The possible results for whether a node has the requested devices. ``HAS_INVALID`` means that the node
-lacks them and has an invalid device pool.
+"""The outcomes of checking a node for the requested devices. ``HAS_INVALID`` is like ``_LACKS``, but the node
+also has an invalid device pool.
 """
 
 MAX_ALTERNATIVES: Final = 8
 """The maximum length of a ``firstAvailable`` list. It is also the score of a node that satisfies the first entry."""
 
 _CACHE_SIZE: Final = 256
-"""The maximum number of cached ``NodeAllocationResults``. Each takes one byte per node, or about 1 KB per
-node if the claims have ``firstAvailable`` requests.
+"""The maximum number of cached ``NodeAllocationResults``. An entry takes 1 byte per node (about 1 KB per node
+with ``firstAvailable`` requests).
 """
 
 
@@ -70,7 +70,7 @@ class NodeAllocationResults(Struct, eq=False):
     common: dict[int, SharedDeviceAllocationResult] = field(default_factory=dict)
     """The results shared by nodes that can access the same devices, keyed by ``NodeDeviceInventory.number``."""
     positions: tuple[int, int] = (0, 0)
-    """How far these results have processed the two change logs: (node log position, device log position)."""
+    """The positions in the node and device change logs at which these results were last updated."""
 
     @property
     def has_first_available_requests(self) -> bool:

@@ -56,8 +56,10 @@ class Pool(Struct, eq=False):
 
 
 class NodeDeviceInventory:
-    """The device pools that a node can access. Nodes with access to the same pools can share one instance,
-    which then has a positive ID in ``number``. Otherwise, ``number`` is 0.
+    """The device pools that a node can access.
+
+    Nodes with the same pools can share one instance. ``number`` is the ID of a shared instance, or 0 if the
+    instance is not shared.
     """
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:

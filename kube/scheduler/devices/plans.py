@@ -24,8 +24,8 @@ from kube.scheduler.framework.handle import FrameworkHandle
 
 
 class AllocationPlan(Struct, eq=False):
-    """The claims to allocate for a pod. Nodes share a plan if they provide the same subset of the pod's
-    extended resources through DRA.
+    """The ResourceClaims to allocate for a pod. There is one plan for each combination of extended resources
+    that nodes provide through DRA.
     """
 
     waiting: list[ResourceClaim]

@@ -56,16 +56,16 @@ class DevicePools:
         self._known: dict[str, tuple[Mapping[str, str], NodeDeviceInventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
         self._common: dict[tuple[_Place, ...], NodeDeviceInventory] = {}
-        """The inventories that nodes without local devices share. The key identifies the ResourceSlices that
-        those nodes can access.
+        """The device inventories shared by nodes that have no local devices, keyed by the ResourceSlices they
+        can access.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """Caches the ``Pool`` objects, by pool ID and then by the ``id()`` of the ResourceSlices that they
-        were built from. A pool can have several, because nodes may see different slices of it.
+        """Caches ``Pool`` objects by pool ID, and then by the ``id()`` of each ResourceSlice used. The second
+        key is needed because nodes may see different slices of one pool.
         """
         self._faulty: dict[PoolId, Pool] = {}
-        """The pools whose shared-counter ResourceSlices are incomplete or invalid. These pools count as
-        accessible from every node.
+        """The pools whose shared counters are incomplete or invalid. Every node's device inventory includes
+        these pools.
         """
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""

@@ -96,7 +96,7 @@ class BindingConditionWaiter:
         return SUCCESS if is_ready else Status(Code.WAIT)
 
     def finish_wait(self, pod: Pod) -> None:
-        """Ends the pod's wait. If it was still waiting, its unready claims are marked as timed out."""
+        """Stops waiting for the pod's devices. Claims that are still not ready are marked as timed out."""
         wait = self._waiting.pop(pod.metadata.uid, None)
         if wait is None:
             return

@@ -35,9 +35,7 @@ class Diagnosis(Struct):
     state: Any = None
     """The cycle state, if a PreFilter plugin has rejected the pod."""
     trial: Any = None
-    """A ``trial.PreemptionDryRun``, with which PostFilter plugins test whether the pod would fit after
-    removing other pods.
-    """
+    """A ``PreemptionDryRun``. PostFilter plugins use it to test whether removing other pods would make the pod fit."""
     candidates: Any = ()
     """The ``PreemptionCandidate`` objects that a PostFilter plugin chose from."""
     victims: tuple[Pod, ...] = ()

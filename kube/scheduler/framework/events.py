@@ -42,9 +42,7 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. When such a pod is added, all queued pods are checked for requeueing. When it is
-    updated, only that pod is checked.
-    """
+    """A pod without a node. Adding one may requeue any pending pod, whereas updating one may requeue only that pod."""
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"
@@ -119,9 +117,7 @@ class ClusterEventWithHint(Struct, frozen=True):
     event: ClusterEvent
     hint: HintFunction | None = None
     helps_only_users: Callable[[Any, Any], bool] | None = None
-    """Takes the old and new version of a claim. Returns True if the change matters only to the pods that use
-    this claim.
-    """
+    """Takes (old claim, new claim) and returns True if the change affects only the pods that use the claim."""
     helps_gated: bool = True
     """Whether the event can unblock a pod that the plugin rejected in PreEnqueue."""
 

@@ -39,8 +39,8 @@ _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""Extension points that these plugins implement in kube-scheduler but not here. A configuration may still
-enable them, so that files written for kube-scheduler are accepted.
+"""The extension points that each plugin implements only upstream. Enabling them is allowed, so that
+kube-scheduler's configuration files stay valid.
 """
 
 
@@ -59,11 +59,10 @@ DEFAULT_POINT_CONFIG: Final = ExtensionPointConfig()
 def plugins_for_extension_point(
     point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: ExtensionPointConfig
 ) -> Iterator[Plugin]:
-    """Returns the plugins for an extension point. ``everywhere`` holds the profile's multiPoint plugins. The
-    order is:
-    - multiPoint plugins that the profile also lists for this extension point
-    - the other multiPoint plugins
-    - plugins that the profile lists only for this extension point
+    """Returns the plugins for an extension point, in this order:
+    - those enabled both for this point and as multiPoint plugins
+    - those enabled only as multiPoint plugins (``everywhere``)
+    - those enabled only for this point
     """
     methods = METHODS_BY_EXTENSION_POINT[point]
     general = [

@@ -24,11 +24,11 @@ async def no_op_sleep(_seconds: float) -> None:
 
 
 class FrameworkHandle(Struct, frozen=True):
-    """The objects that a plugin may use. ``lister`` returns the informer cache for a kind, and
-    ``waiting_pods`` holds the pods that are waiting for plugins, by UID.
+    """The objects that a plugin may use. ``lister`` returns the informer cache for a kind. ``waiting_pods``
+    holds the pods that are waiting for plugins, by UID.
 
-    A plugin should request its listers when it is created, because the scheduler schedules only while all
-    requested caches are synced.
+    Call ``lister`` in the plugin's constructor, because scheduling pauses until each requested cache has
+    synced.
     """
 
     columns: NodeColumns

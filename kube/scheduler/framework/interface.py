@@ -83,11 +83,11 @@ class Plugin(Protocol):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Returns a hashable signature of the pod fields that the plugin's results depend on, other than
-        those in ``PodSchedulingProperties`` (KEP-5598).
+        """Returns a hashable key of the pod fields that the plugin reads (KEP-5598). Pods with equal keys
+        share cached results.
 
-        Pods with equal signatures share results. Return ``()`` if the results depend only on
-        ``PodSchedulingProperties``, or None if this pod's results must not be reused.
+        Fields in ``PodSchedulingProperties`` are already covered, so return ``()`` if the plugin reads no
+        others. Return None to disable caching for this pod.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:

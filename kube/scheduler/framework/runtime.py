@@ -54,7 +54,7 @@ class Framework:
         plugins.
         """
         self._admitted: PodSpec | None = None
-        """The last pod spec passed to ``load_plugins_for_pod``. Pods with the same spec need no further plugins."""
+        """The last pod spec for which plugins were loaded. The next pod skips loading if it has the same spec."""
         for name in self.weights:
             factory = registry.get(name)
             if factory is None:

@@ -48,8 +48,8 @@ PREEMPTION_NOT_HELPFUL_STATUS: Final = unresolvable("Preemption is not helpful f
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
-    """Returns whether a preempted lower-priority pod is still terminating on the node, so that the pod being
-    scheduled should wait. Returns False if removing pods can't make the pod fit on that node.
+    """Returns whether the pod should wait for a lower-priority victim that is still terminating on the node.
+    Always False if preemption can't help on that node.
     """
     trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
@@ -60,8 +60,8 @@ def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
-    """Limits how many preemption candidates are collected. The limit is a percentage of the nodes where
-    preemption could help, but at least the given absolute number.
+    """Sets how many candidate nodes to find: a percentage of the nodes where preemption could help, with an
+    absolute minimum.
     """
 
     min_candidate_nodes_percentage: int = 10
@@ -69,8 +69,8 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _PreemptionCandidateCache(Struct):
-    """Caches each node's preemption result (a candidate or a rejection), with the node's change counter to
-    detect stale results. ``first`` is the node index at which the search for candidates starts.
+    """Caches each node's preemption result, along with the node's version to detect stale entries. The search
+    for candidates starts at node index ``first``.
     """
 
     state: Any

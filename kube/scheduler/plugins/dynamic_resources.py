@@ -67,8 +67,8 @@ class _ClaimsState(Struct, eq=False):
     shared: list[str] = field(default_factory=list)
     """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The UIDs of the claims whose allocation was chosen but not yet written, and is kept for this pod. Each
-    is released after the claim is written, or by Unreserve.
+    """The UIDs of the claims for which this pod holds an in-memory allocation. The hold ends when the claim
+    is written, or in Unreserve.
     """
     written: dict[str, ResourceClaim] = field(default_factory=dict)
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""

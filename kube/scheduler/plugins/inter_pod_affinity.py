@@ -177,11 +177,9 @@ class InterPodAffinity(VectorPlugin):
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
         """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. That is the
         case if the assigned pod:
-        - now satisfies the pending pod's affinity
-        - no longer has an anti-affinity conflict with the pending pod
-        - no longer satisfies the affinity of a pending pod that matches its own affinity terms; such a pod
-          may
-          be placed anywhere once no other pod matches
+        - starts to match the affinity of ``pod``
+        - stops having an anti-affinity conflict with ``pod``
+        - stops matching an affinity that ``pod`` itself matches (the first matching pod may go anywhere)
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (

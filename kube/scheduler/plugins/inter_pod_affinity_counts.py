@@ -18,8 +18,7 @@ class TopologyDomainCounts:
     """A count for each domain of a topology key, such as each zone. Nodes without the key are in domain 0,
     whose count stays 0.
 
-    ``add`` reports that other nodes are affected when a count changes to or from 0. It does so only for
-    domains with at least ``reach`` nodes.
+    Changes in a domain with fewer than ``reach`` nodes are never reported as affecting other nodes.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -72,12 +71,12 @@ class AffinityCounts:
         self.liked: dict[str, TopologyDomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """Pairs of (the pending pod's terms, counts to update). The counts change when an existing pod that
-        matches all of the terms is added or removed.
+        """Pairs of (affinity terms of the pending pod, the counts to update for each existing pod that
+        matches them all).
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """The counts to update when an existing pod is added or removed, keyed by that pod's own affinity
-        terms. Only terms that select the pending pod have counts.
+        """Maps the affinity terms of an existing pod to the counts that they contribute to. Only terms that
+        select the pending pod contribute.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_terms_match_pod(terms.affinity, pod)
@@ -105,8 +104,8 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # ``reach`` is the smallest domain size at which a change affects other nodes. It is 1 for
-            # required affinity, where the first or last matching pod affects all nodes (see
+            # A change affects other nodes only in a domain with at least ``reach`` nodes. For required
+            # affinity, one node is enough: the first or last matching pod affects all nodes (see
             # ``only_pod_matching_own_affinity``).
             reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)

@@ -68,8 +68,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _precompute_node_balance_scores(self, rows: list[int] | None) -> None:
-        """Precomputes ``50 - current balance`` for the nodes in ``rows``, or for all nodes if it is None.
-        This term of the score formula does not depend on the pod.
+        """Precomputes the pod-independent part of the score, ``50 - current balance``. ``rows`` holds the
+        node indexes, or None for all nodes.
         """
         usage = self._usage
         if rows is None:
@@ -85,8 +85,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             )
 
     def _score_nodes_fast_path(self, facts: PodSchedulingProperties, view: RowView) -> Ints:
-        """Scores the nodes from the cached usage. This is valid only if every node has all the scored
-        resources, and the set of scored resources does not depend on the pod.
+        """Scores the nodes from the cached usage. Requires that all pods are scored on the same resources,
+        and that every node has those resources.
         """
         rows = view.rows
         after = []

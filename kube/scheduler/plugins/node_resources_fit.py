@@ -124,9 +124,10 @@ class NodeResourcesFit(VectorPlugin):
         return rejected
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # required by the interface
-        """Returns a rejection bitmask for each node. One bit means that the node has too many pods. Another
-        means that the pod would not fit even if the node were empty. Each insufficient resource has a bit
-        too.
+        """Returns a bitmask of rejection reasons for each node. There is a bit for:
+        - too many pods
+        - a pod that would not fit even on the empty node
+        - each insufficient resource
         """
         columns, rows = view.columns, view.rows
         requests = self._non_ignored_requests(pod.facts)

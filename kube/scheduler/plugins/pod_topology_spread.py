@@ -77,8 +77,8 @@ class SpreadCounts:
         eligible node are included.
         """
         self._least: int | None = None
-        """The lowest pod count of any domain, from which the skew is measured. If there are fewer domains
-        than minDomains, this is None and counts as 0.
+        """The global minimum: the lowest pod count of any domain. None (treated as 0) if there are fewer
+        domains than minDomains.
         """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
@@ -131,9 +131,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # Recompute all domains only if another domain's result can have changed. The per-domain pod limit
-        # moves by at most one, so this affects only domains whose pod count equals the higher of the old and
-        # new limits.
+        # If the per-domain pod limit changed, it changed by one. Other domains are then affected only if
+        # their pod count equals the higher of the two limits.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_result_per_domain()
             changed = np.flatnonzero(old != self.verdicts).tolist()

@@ -63,8 +63,8 @@ def split_by_pdb_violation(
 
 
 def _pdb_covers_pod(budget: PodDisruptionBudget, pod: Pod) -> bool:
-    """Returns whether evicting the pod counts against the PodDisruptionBudget. It does not if the budget
-    already lists the pod as disrupted, or if the budget's selector is empty or invalid.
+    """Returns whether evicting the pod counts against the PodDisruptionBudget. Pods already listed as
+    disrupted don't count. An empty or invalid selector matches no pod.
     """
     metadata = pod.metadata
     if budget.metadata.namespace != metadata.namespace or metadata.name in budget.status.disrupted_pods:

@@ -85,11 +85,10 @@ def reprieve_victim_groups(
     remove: Callable[[PreemptionVictimGroup], None],
     fits: Callable[[PreemptionVictimGroup], bool],
 ) -> tuple[list[PreemptionVictimGroup], int]:
-    """Spares as many potential victims as possible by adding them back. Returns the remaining victims and the
-    number of PodDisruptionBudget violations.
+    """Adds back as many victims as the preempting pod has room for, according to ``fits``. Returns the
+    remaining victims and the number of PodDisruptionBudget violations.
 
-    Victims protected by a PodDisruptionBudget are tried first, then the rest, each in order of importance.
-    ``fits`` returns whether the preempting pod still fits after a victim is added back.
+    Victims are tried in order of importance, beginning with those that a PodDisruptionBudget protects.
     """
     ranked = sorted(units, key=lambda unit: unit.importance_sort_key)
     violating, _ = split_by_pdb_violation([pod for unit in ranked for pod in unit.pods], budgets)

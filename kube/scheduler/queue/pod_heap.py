@@ -8,9 +8,8 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class PodHeap:
-    """A heap of pods with lazy deletion. Each entry stores the pod's ``ticket``, a number that changes
-    whenever the pod moves within the scheduling queue. Entries with an outdated ticket are dropped when they
-    reach the top.
+    """A heap of pods with lazy deletion. Moving a pod within the scheduling queue gives it a new ``ticket``
+    number. Heap entries with an old number are dropped when they reach the top.
     """
 
     def __init__(self, pods: Mapping[str, QueuedPod]) -> None:

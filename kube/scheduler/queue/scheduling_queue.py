@@ -33,18 +33,16 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_UNSCHEDULABLE_SECONDS: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""An idle scheduler retries pods before their back-off expires. It stops doing so once this many pods have
-been rejected since the last cluster event. Without the limit, each event would retry all waiting pods, which
-takes quadratic time.
+"""After this many rejections without a cluster event, an idle scheduler stops popping pods early from the
+back-off queue. Otherwise each event would retry all waiting pods, which takes quadratic time.
 """
 _MAX_EVENTS: Final = 256
 """The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
 skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""The size limit for remembering a cluster event, which saves memory. It applies to the old version of the
-event's object. If a larger event arrives during a failed scheduling attempt, the pod is always retried after
-its back-off.
+"""To save memory, a cluster event is not kept if its old object exceeds this size. Pods in flight during such
+an event skip the queueing hints and go straight to back-off if they fail.
 """
 
 _SUBQUEUES_WAITING_FOR_EVENTS: Final = (UNSCHEDULABLE, GATED)

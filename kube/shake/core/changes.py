@@ -166,10 +166,8 @@ def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[
 
 
 def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
-    """Yields (key or index, schema, is optional) for each child field or item to change, including absent
-    ones.
-
-    Of the existing entries of a list or map, only the last is yielded.
+    """Yields (key or index, schema, is optional) for each child that may be changed or added. In a list or
+    map, only the last existing entry may be changed.
     """
     if isinstance(value, list):
         if value:

@@ -20,8 +20,8 @@ _NUMBER: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 
 
 def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict[str, str]:
-    """Returns the log lines that report a failed connection to a pod or a Service. Each is keyed by its text
-    without times, IDs and other numbers, so the same error has the same key in every run.
+    """Returns the log lines that report a failed connection to a pod or Service. The key is the line without
+    times, IDs and other numbers, so that runs can be compared.
     """
     # ``mask_text`` replaces only addresses in the cluster's ranges with <address>.
     patterns = ["<address>", r"\.svc\b"]

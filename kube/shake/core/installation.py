@@ -82,8 +82,8 @@ def find_manager_image(objects: Sequence[Json]) -> str | None:
 def prepare_operator_deployment(
     objects: Sequence[Json], image: str, fits: Callable[[str], bool]
 ) -> OperatorDeployment:
-    """Adapts the container whose image satisfies ``fits`` so that its process can be killed and restarted.
-    Raises ValueError unless exactly one container matches.
+    """Finds the operator's container by calling ``fits`` on each image, and adapts it so that the operator
+    can be killed and restarted. Raises ValueError unless exactly one container matches.
     """
     containers = list(_iter_workload_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]

@@ -3,9 +3,9 @@ returns commands.
 
     CONNECTING -> WARMING_UP -> TESTING -> SETTLING -> (DOUBTING ->) SETTLED
 
-Once writes have stopped briefly, the cluster state is compared with that of the fault-free runs. If it
-differs, the run waits longer in DOUBTING, and a write moves it back to SETTLING. If the test is only paused
-at a checkpoint, SETTLED moves back to TESTING.
+- SETTLING waits for writes to stop, and compares the cluster state with that of the fault-free runs.
+- DOUBTING waits longer if the states differ. A write leads back to SETTLING.
+- SETTLED leads back to TESTING if the test was only paused for the comparison.
 
 The clock nearly stops while the server or a process is busy, so that a slow host can't fail a trial.
 """
@@ -19,9 +19,7 @@ from kube.shake.core.injection import FaultInjectionState, FaultStage
 from kube.shake.core.records import OperatorTiming
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
-"""The number of clock ticks in the ``quiet`` timeout, the time without writes after which the cluster counts
-as settled.
-"""
+"""The number of clock ticks per quiet period. The cluster counts as settled after one such period without writes."""
 _BUSY_TICK_FRACTION: Final = 0.1
 """While the API server or a process is busy, each tick advances the clock by only this fraction. The clock
 must not stop entirely, or a run with a constantly busy operator would never end.
@@ -35,13 +33,13 @@ _MAX_TOTAL_LAG_SECONDS: Final = 10.0
 test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""Limits how long the ``hide`` fault keeps a short-lived object state from the operator, as a multiple of
-that state's usual lifetime. A longer fault could make the test time out.
+"""The ``hide`` fault withholds a short-lived object state from the operator. It may last this many times the
+state's usual lifetime; any longer and the test could time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
-"""The most seconds that a fault-free run is extended to confirm the operator's polling period."""
+"""The maximum extra wait, in seconds, to confirm the operator's polling period."""
 _TEST_TIMEOUT_MULTIPLIER: Final = 10
 """The test's total time limit, as a multiple of the ``timeout`` setting. The test is also stopped if no
 object changes for ``timeout`` seconds.
@@ -53,8 +51,8 @@ _TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
 NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
-"""The message for a test that fails after watch events were hidden from the operator for a long time. The
-test may simply have timed out, so no bug is reported, and the trial is repeated with a shorter fault.
+"""The message for a test that failed after watch events were long withheld from the operator. The test may
+just have timed out, so the trial is repeated with a shorter fault instead of reporting a bug.
 """
 
 
@@ -87,8 +85,8 @@ class TrialCommand(Enum):
     COMPARE = auto()
     """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
     CHECKPOINT = auto()
-    """Record the cluster state before the test deletes an object. The delete request is blocked meanwhile,
-    and proceeds afterwards unless the trial has failed.
+    """Record the cluster state while a delete request from the test is held back. Then let the request
+    proceed, unless the trial has failed.
     """
     FINISH = auto()
 
@@ -150,8 +148,8 @@ class TrialStateMachine:
         """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUT_MULTIPLIER * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """The time by which the operator should have started up. Inactivity before this time does not count
-        as the cluster having settled.
+        """The time by which the operator should have started. Until then, a lack of writes does not mean that
+        the cluster has settled.
         """
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
@@ -177,13 +175,15 @@ class TrialStateMachine:
                 raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
     def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
-        """Records the result of a comparison with the baseline. ``timers`` is the number of seconds until the
-        cluster's pending timers expire. ``period`` is the operator's polling period as measured in this run.
+        """Records the result of a comparison with the baseline.
+
+        ``timers`` is the seconds left on the cluster's pending timers. ``period`` is the operator's measured
+        polling period.
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # If the operator's polling period is much longer than previously seen, wait for more polls to confirm
-        # it. A measurement that began between two polls underestimates the period.
+        # If the polling period is much longer than previously measured, wait for more polls. The true period
+        # may be longer still, because the measurement may have begun between two polls.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4

@@ -16,7 +16,7 @@ Fields = dict[Path, list[str]]
 """Maps each path to its sorted JSON-encoded values. List items can share a path, and their order is ignored."""
 
 VERSION_BUMP_ANNOTATION: Final = "kube-actors.dev/shaken"
-"""The annotation that is added and removed again to give an object a new resourceVersion."""
+"""Adding and then removing this annotation gives an object a new resourceVersion."""
 LEADER_ELECTION_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
 """Older clients use this annotation on a ConfigMap or Endpoints for leader election, instead of a Lease."""
 
@@ -62,9 +62,11 @@ def format_path(path: Path) -> str:
 
 
 class VolatileFieldMasks:
-    """Hides the fields and values that vary between runs. ``ignored`` holds the user's patterns: ``KIND``,
-    ``FIELD`` or ``KIND:FIELD``, where ``*`` is a wildcard. A field also matches its subfields. ``ranges`` are
-    the CIDRs from which the cluster assigns addresses. Raises ValueError for an invalid pattern.
+    """Hides the fields and values that vary between runs. Raises ValueError for an invalid pattern.
+
+    - ``ignored``: patterns of the form ``KIND``, ``FIELD`` or ``KIND:FIELD``, with ``*`` as a wildcard. A
+      field includes its subfields.
+    - ``ranges``: the CIDRs from which the cluster assigns addresses.
     """
 
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:

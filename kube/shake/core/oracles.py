@@ -25,7 +25,7 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""``VolatileFieldMasks`` patterns for the objects and fields that are meant to keep a history of changes."""
+"""Patterns for the objects and fields to ignore, because they record past changes by design."""
 _UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
@@ -65,9 +65,8 @@ class UpdateVersusCreateComparer:
     def find_differences(
         self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
     ) -> list[Difference]:
-        """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
-        change. The runs in ``beside`` are not checked themselves, and serve only as additional reference
-        states.
+        """Returns the differences common to all ``experiments``, which are repeated tests of one spec change.
+        ``beside`` only supplies more cluster states to compare against.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -91,8 +90,8 @@ class UpdateVersusCreateComparer:
         changed, fresh = experiment.changed, experiment.fresh
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
-        # The test applies the change (step 0) and then reverts it (step 1). Use the first step that shows a
-        # difference, because a later error can't have caused that difference.
+        # Find the first step with a difference: applying the change (0) or reverting it (1). Errors in a
+        # later step can't be the cause.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         errors = find_failed_connections(after, self._masks)
@@ -131,9 +130,10 @@ class UpdateVersusCreateComparer:
     def _compare_states(
         self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
     ) -> Iterator[Difference]:
-        """Yields the differences between the ``expected`` and ``reached`` cluster states. Only objects that
-        the operator or the test wrote are compared, because built-in controllers deliberately keep leftovers
-        such as old ReplicaSets and PVCs.
+        """Yields the differences between the ``expected`` and ``reached`` cluster states.
+
+        Only objects written by the operator or the test are compared. Others, such as old ReplicaSets and
+        PVCs, may remain by design.
         """
         name = self._names.normalize
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
@@ -159,9 +159,8 @@ class UpdateVersusCreateComparer:
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
-    """Drops differences in the custom resource's annotations, including copies of them on other objects.
-    Operators keep history in annotations, such as the last applied object or the replica count before scaling
-    to zero.
+    """Drops differences in the custom resource's annotations, and in the same annotations on other objects.
+    Operators use annotations to remember past state, such as the last applied object.
     """
     prefix = f"{sample} differs in metadata.annotations."
     suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))

@@ -26,17 +26,17 @@ def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether ``pace`` has a clearly longer polling period than ``other``. A period of up to
-    ``margin`` seconds never counts, because every run waits that long anyway.
+    """Returns whether ``pace`` has a clearly longer polling period than ``other``. Periods of up to
+    ``margin`` seconds are ignored, because every run waits that long anyway.
     """
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Drops the baseline runs that ended before a slow operator had finished its work. The missing work would
-    otherwise look like normal variation between runs.
+    """Drops the baseline runs that ended before a slow operator had finished. Otherwise, the unfinished work
+    would pass for normal variation.
 
-    The run with the slowest operator timing is always kept, so that later runs wait long enough.
+    The run in which the operator was slowest is always kept, so that later runs wait long enough.
     """
     pace = slowest_operator_timing(runs)
     if pace.start > margin:  # the operator starts slowly, so the other runs began the test too early
@@ -46,14 +46,12 @@ def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -
 
 class OperatorTimingMeter:
     """Measures an operator's startup delay and polling period from the pauses between its requests. ``known``
-    is the timing from earlier runs, or None in the first run.
+    is the timing from earlier runs, if any.
 
-    A pause is taken to be the polling period in two cases:
+    A pause counts as the polling period in either case:
     - The operator changes an object right after the pause.
-    - Two pauses have about the same length, which rules out an exponential back-off.
-
-    A pause that starts at another client's write covers only part of a period, so it is left out of the
-    second check.
+    - A recent pause was about as long, which rules out exponential back-off. Pauses that began with another
+      client's write are not compared, because they are incomplete.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
@@ -64,15 +62,15 @@ class OperatorTimingMeter:
         self._whole_pauses: list[float] = []
         self._is_whole = True
         self._last_pause = 0.0
-        """How long the operator was idle before its latest requests. Any write resets it to 0, so that a
-        reaction to that write is not mistaken for polling.
+        """How long the operator paused before its latest requests. Reset to 0 on each write, so that reacting
+        to a write does not look like polling.
         """
         self._quiet = quiet
         self._known = known
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """The idle time since the last activity. It is counted in ticks rather than real time, so that a
-        stall of this process does not look like a pause of the operator.
+        """The current idle time. It is summed from ticks, not measured, so that a stall of this process is
+        not mistaken for an idle operator.
         """
         self._has_called = self._has_begun = False
 
@@ -94,8 +92,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # If earlier runs measured the operator's startup delay, a pause that ends clearly later is not
-            # part of startup.
+            # A pause can't be part of startup if it ends well after the startup delay measured in earlier
+            # runs.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -109,8 +107,8 @@ class OperatorTimingMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _detect_operator_polling_period(self, pause: float) -> None:
-        # Compare with the last two pauses, because one polling cycle may contain two: for example, the
-        # polling interval and a connection timeout.
+        # Compare with the last two pauses, because a polling cycle may pause twice: for its interval and for
+        # a connection timeout, say.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
                 self._update_longest_polling_period(max(pause, earlier))

@@ -104,8 +104,8 @@ def plan_faults(
 def max_seconds_until_next_write(
     runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, point: str
 ) -> float:
-    """Returns the longest time, in seconds, between this write and the next write to the same object by the
-    test or the cluster.
+    """Returns how many seconds the write named ``point`` lasts until the test or the cluster changes the
+    object again. This is the maximum over all runs.
     """
     longest = 0.0
     for run in runs:
@@ -186,9 +186,8 @@ def _iter_read_failure_faults(
     """Yields (fault, rank) for the faults that make one of the operator's reads fail. Lower ranks are tried
     first.
 
-    Reads of existing objects come first, because an operator may mistake the error for "not found". These
-    reads get another fault after each change that the test makes, because different operator code may run
-    then.
+    Reads of existing objects come first, because an operator may mistake the error for "not found". Such a
+    read is failed again at each step of the test, because different operator code may then be running.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):

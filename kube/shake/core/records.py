@@ -82,8 +82,8 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
     checkpoints: tuple["RecordedRun", ...] = ()
-    """Copies of this record, one from each time the test starts deleting objects. The test's cleanup could
-    otherwise erase the evidence of a bug.
+    """Snapshots of this record, taken whenever the test starts deleting objects. They preserve evidence that
+    the test's cleanup would erase.
     """
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""

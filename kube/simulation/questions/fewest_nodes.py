@@ -69,11 +69,10 @@ def _instance_type(node: Node) -> str:
 
 
 def _node_count_lower_bound(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
-    """Returns a lower bound on the node count, and the resource that determines it. The bound is the number
-    of nodes needed to cover all requests for that resource, taking the largest nodes first.
+    """Returns a lower bound on the node count, and the resource that determines it. For each resource, counts
+    how many of the largest nodes would cover all requests.
 
-    DaemonSet pods and mirror pods are subtracted from their node's allocatable resources instead of being
-    counted as requests.
+    DaemonSet and mirror pods can't move, so they reduce their node's capacity instead.
     """
     rooms = {node.metadata.name: dict(to_amounts(node.status.allocatable)) for node in nodes}
     wanted: Amounts = {}

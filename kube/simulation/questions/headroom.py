@@ -22,8 +22,8 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try."""
 _DURATION_SECONDS: Final = 900
 _LIMIT_REASONS: Final = ("Unschedulable", "FailedCreate")
-"""The reasons for a missing replica that mean the cluster has no room for it. Other reasons may be artifacts
-of the simulation.
+"""The failure reasons that mean the cluster has no room for a replica. Other reasons may be artifacts of the
+simulation.
 """
 
 

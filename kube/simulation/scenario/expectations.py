@@ -82,8 +82,8 @@ def _check_replica_expectations(
     if (downtime := expectation.max_downtime) is not None:
         yield check_limit(
             f"maxDowntime {format_duration(downtime)}",
-            # A limit of 0 is violated even if all replicas were unready for only an instant. A simulated
-            # replacement can be ready instantly, but a real one needs time to start.
+            # With a limit of 0, even an instant without ready replicas fails the check. Simulated pods can
+            # start instantly, but real ones can't.
             lambda each: (
                 each.downtime <= downtime
                 and (downtime > 0 or each.lowest > 0)

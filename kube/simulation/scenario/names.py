@@ -21,11 +21,11 @@ def format_reference(namespace: str, kind: str, name: str) -> str:
 def find_object_by_reference(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
-    """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
-    and the namespace may be omitted if that is unambiguous.
+    """Returns the object that the reference ``text`` names. The kind may be any kubectl alias, and an
+    unambiguous namespace may be omitted.
 
-    Raises LookupError unless exactly one object matches. The error message calls the objects ``what``. It
-    suggests the most similar name from ``objects`` and ``others``.
+    Raises LookupError unless exactly one object matches. In the message, ``what`` describes the objects, and
+    ``others`` adds names to suggest.
     """
     known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")

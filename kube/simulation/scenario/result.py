@@ -179,9 +179,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     desired: int
     """The number of desired replicas at the end of the run."""
     fewest: int
-    """The lowest number of ready replicas during an availability gap. Without any gap, the number at the end
-    of the run.
-    """
+    """The lowest number of ready replicas during any availability gap, or the final number if there was no gap."""
     lowest: float
     """The lowest ratio of ready to desired replicas."""
     downtime: float
@@ -270,9 +268,7 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     node: str = ""
     """The drained node, in the per-node entries of a node-by-node drain."""
     impacts: tuple[DrainImpact, ...] = ()
-    """The drain's effect on each workload. Set only in the entry for a single node of a node-by-node
-    drain.
-    """
+    """The effect on each workload of draining ``node``. Set only when nodes are drained one at a time."""
 
 
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
@@ -281,8 +277,8 @@ class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     what: str
     """A description of the check, such as ``every workload: minReady 2``."""
     outcome: Literal["holds", "fails", "unchecked"]
-    """Whether the expectation was met. It is ``unchecked`` if the run gave no data for it, or was interrupted
-    while the expectation still held.
+    """Whether the expectation was met. ``unchecked`` means that there was no data, or that the run was
+    interrupted before any violation.
     """
     detail: str
     """The measured values, or why the expectation could not be checked."""

@@ -166,7 +166,7 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Remove the nodes from the snapshot and pass them as ``nodes`` below, where their heartbeats can
+            # Start the snapshot's nodes through the ``nodes`` argument instead, so that their heartbeats can
             # be turned off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)

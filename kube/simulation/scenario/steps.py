@@ -35,8 +35,8 @@ _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "
 
 
 class AdminActionRunner:
-    """Executes a scenario's steps. ``results`` has one entry for each step that has started. A step that sets
-    ``each`` also has an entry for each node.
+    """Executes a scenario's steps. ``results`` has an entry for each started step, and for each node of a
+    node-by-node drain.
     """
 
     def __init__(
@@ -233,8 +233,8 @@ class AdminActionRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # Report why the node can't be removed. Evicted replicas that stayed unready are the root cause,
-            # even if a PodDisruptionBudget then blocked the drain.
+            # Report the replicas that did not recover as the obstacle. They are the root cause, even if a
+            # PodDisruptionBudget then blocked the drain.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))

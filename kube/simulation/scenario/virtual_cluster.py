@@ -22,23 +22,23 @@ _HEARTBEAT_INDEPENDENT_API_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""The API groups whose objects can't interfere with node heartbeats. A scenario that creates only such
-objects can skip heartbeats. An admission policy, by contrast, could reject a heartbeat.
+"""A scenario can skip node heartbeats if it creates only objects of these API groups. Other objects, such as
+admission policies, could interfere with heartbeats.
 """
 
 _ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9
 
 DISABLED_CONTROLLERS: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
-"""The controllers that are disabled in virtual time. They are not needed, because nothing connects to
-Services in a simulation. They are also slow, because they scan all of a Service's pods whenever a pod starts
-or stops.
+"""The controllers that are disabled in virtual time. Nothing connects to Services in a simulation, and these
+controllers are slow: each pod change makes them scan all of a Service's pods.
 """
 
 
 class VirtualCluster(Cluster):
-    """A cluster that skips work to simulate faster. It stores only Warning Events, which help explain
-    availability gaps. It drops scheduler Events, because pod conditions carry the same information. Its
-    components' watches never time out, so they need no bookmarks.
+    """A cluster that skips work to simulate faster:
+    - It stores only Warning Events, which explain availability gaps.
+    - It drops scheduler Events, which duplicate pod conditions.
+    - Its components' watches never time out, so they need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
@@ -73,9 +73,8 @@ class _EventFilteringTransport:
 def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
     """Yields the scenario's kubelet configurations. To save time, nodes that never fail send no heartbeats.
 
-    Heartbeats stay on if the scenario creates an object that could react to them, such as an admission
-    policy. Objects from a cluster dump don't count, because heartbeats worked with them in the original
-    cluster.
+    Heartbeats stay on if the scenario creates an object that could interfere with them, such as an admission
+    policy. Objects from a cluster dump are assumed harmless, because the original cluster worked.
     """
     is_observed = any(map(_needs_node_heartbeats, loaded.created_objects()))
     for node in loaded.initial_kubelet_configs():

@@ -22,8 +22,8 @@ _header = Struct("<qqqqQ").pack
 
 
 def _hash_version(kv: KeyValue) -> int:
-    """Returns a 64-bit hash of one key version. The hash is a CRC passed through a nonlinear function. With
-    plain CRCs, two errors could cancel out when the hashes are summed.
+    """Returns a 64-bit hash of one key version: a CRC, mixed nonlinearly so that two errors don't cancel out
+    when hashes are summed.
     """
     head = crc32(_header(kv.create_revision, kv.mod_revision, kv.version, kv.lease, len(kv.key)))
     body = crc32(kv.value, crc32(kv.key, head))
@@ -31,11 +31,11 @@ def _hash_version(kv: KeyValue) -> int:
 
 
 class IncrementalKeySpaceHasher:
-    """Incrementally hashes all versions readable between the compact revision and ``revision``, including the
-    tombstones in that range.
+    """Incrementally hashes all key versions and tombstones that are readable between the compact revision and
+    ``revision``.
 
-    Call ``step`` until it returns the result. Writes may happen between steps. A compaction restarts the
-    computation.
+    Call ``step`` until it returns the result. Writes between steps are allowed; a compaction restarts the
+    hashing.
     """
 
     def __init__(self, kv: KVStore, revision: int = 0) -> None:

@@ -21,9 +21,7 @@ class KeyIndex:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """A lower bound for each chunk. It is at most the chunk's first key, and greater than all keys in the
-        previous chunk.
-        """
+        """The keys that separate the chunks: ``chunks[i - 1][-1] < firsts[i] <= chunks[i][0]``."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
         """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""

@@ -36,8 +36,8 @@ _CHANGES_PER_COMPRESSION = 12
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
-# The measured memory overhead of the history in bytes, excluding keys and values. In order: per key version,
-# per change log entry, per key that has older versions, and per deleted key.
+# The history's measured memory overhead in bytes, excluding keys and values. The four values are per key
+# version, per change log entry, per key with older versions, and per deleted key.
 _VERSION_BYTES = 96
 _PLACE_BYTES = 8
 _OLDER_BYTES = 160
@@ -73,9 +73,8 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 class KVSnapshot(msgspec.Struct, frozen=True):
     """The keyspace as of ``revision``. The data is shared with the store, not copied.
 
-    ``bases`` holds each key's version from just before ``base_revision``. Replaying ``changes`` on top of it
-    rebuilds the keyspace. ``base_revision`` is normally the compact revision, but is older while compacted
-    history is still being freed.
+    To rebuild the keyspace, apply ``changes`` to ``bases``, the keys' versions just before ``base_revision``.
+    That revision equals the compact revision once the compacted history has been freed.
     """
 
     revision: int
@@ -119,8 +118,8 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current KeyValue objects of another replica in this process, usually the leader. This replica
-        shares them instead of creating copies, which saves memory.
+        """The current KeyValue objects of another in-process replica, usually the leader. They are reused
+        here to save memory.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -219,8 +218,8 @@ class KVStore:
         return self._index.count_in_range(key, range_end)
 
     def _count_keys_at_revision(self, key: bytes, range_end: bytes, revision: int) -> int:
-        """Counts the keys at a past revision. It starts from the current count and undoes the later changes,
-        or reads the whole range if that is cheaper.
+        """Counts the keys at a past revision, by undoing later changes or by reading the whole range,
+        whichever is cheaper.
         """
         changes = self.changes
         first = changes.position_of_revision(revision + 1)
@@ -367,11 +366,10 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to_revision(self, floor: int) -> Iterator[int]:
-        """Frees the history that is not needed to read revision ``floor`` or later, and recomputes ``bases``.
-        Yields the amount of work done after each step. A compaction that happens meanwhile is left to the
-        next call.
+        """Frees the history before revision ``floor``, and recomputes ``bases``. Yields the amount of work
+        done in each step. Any newer compaction is left to the next call.
 
-        In a large keyspace, also compresses the values written before ``floor``, which may not be read for a
+        In a large keyspace, values older than ``floor`` are also compressed, since they may not be read for a
         long time.
         """
         changes = self.changes

@@ -16,10 +16,10 @@ _SORT_KEYS: dict[SortTarget, Callable[[KeyValue], Any]] = {
 
 
 def execute_range(kv: KVStore, request: Range) -> RangeResult:
-    """``count`` in the result is the number of keys in the range, before filters and limit.
+    """Executes a Range request. Raises CompactedError or FutureRevisionError. The result's ``count`` ignores
+    filters and the limit.
 
-    As in etcd, the limit is applied after sorting if a sort order is given. With only a sort target, the
-    limit is applied before sorting. Raises CompactedError or FutureRevisionError.
+    As in etcd, the limit is applied before sorting if the request has neither a sort order nor a filter.
     """
     kv.check_revision(request.revision)
     revision = request.revision

@@ -30,8 +30,8 @@ class WatchIndex(Generic[T]):
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The watched prefixes, sorted. To match a key, binary search finds the last prefix that sorts at or
-        before the key. Only that prefix and its ancestors in the prefix tree can match.
+        """The watched prefixes, sorted. A key can match only the last prefix that is <= the key, and that
+        prefix's ancestors.
         """
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""
@@ -103,8 +103,8 @@ class WatchIndex(Generic[T]):
     def _reparent_nodes(
         self, at: int, prefix: bytes, old: _PrefixNode[T] | None, new: _PrefixNode[T] | None
     ) -> None:
-        """Moves the children of ``old`` that start with ``prefix`` to the parent ``new``. ``at`` is the index
-        of the first node to check.
+        """Changes the parent from ``old`` to ``new`` for the nodes under ``prefix``. The scan starts at index
+        ``at``.
         """
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:

@@ -1,9 +1,8 @@
-"""Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes first and then new
-ones, in batches.
+"""Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes and then new ones, in
+batches.
 
-Watches on the same range form a group, so each change is matched and converted to an event only once. If a
-group is large and its watches allow it (``patient``), delivery is postponed, so that writers don't have to
-wait.
+Watches on the same range are grouped, so each change is converted to an event only once. Delivery to a large
+group can be postponed, so that writers need not wait. Watches opt in to this with ``patient``.
 """
 
 from bisect import bisect_left
@@ -168,8 +167,10 @@ class WatchableStore:
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _needs_catch_up(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch still needs past events. As a side effect, a watch that has caught up is
-        subscribed to new events, and one that needs compacted history fails with CompactedError.
+        """Returns whether the watch still needs past events.
+
+        Also subscribes the watch to new events if it has caught up, or fails it with CompactedError if the
+        history it needs is gone.
         """
         if not watch.active or watch.group is not None:
             return False
@@ -365,8 +366,8 @@ class WatchableStore:
         return served
 
     def _deliver_unseen_events(self, watch: RangeWatcher, batch: WatchBatch) -> None:
-        """Delivers the batch to the watch, skipping events that the watch already has. That happens if the
-        watch joined its group late or requested a progress notification.
+        """Delivers the batch, except for events that the watch has already received while catching up or with
+        a progress notification.
         """
         first = watch.next_revision
         if batch.events[0].kv.mod_revision < first:

@@ -6,22 +6,17 @@ from msgspec import Struct
 class Config(Struct, frozen=True, kw_only=True):
     """The settings of a Raft member. All times are in ticks.
 
-    ``election_ticks`` is the election timeout. A follower without a leader starts an election after one to
-    two times this long.
-
-    ``eager_commit`` sends a new commit index to followers immediately instead of with the next append or
-    heartbeat. This costs a round of messages per commit and only helps reads and watches on followers.
-
-    ``thrifty`` is how many entries a follower may lag behind, to save messages; 0 allows no lag. Only as many
-    followers as a quorum needs get new entries immediately. The rest get a batch when they exceed this lag,
-    when a follower doesn't respond, or on the next tick. Commits are announced in steps of the same size, or
-    with a heartbeat.
-
-    ``max_inflight`` and ``max_inflight_bytes`` limit a follower's unacknowledged appends. A single append may
-    exceed the byte limit.
-
-    ``max_uncommitted_size`` limits the bytes of a leader's uncommitted entries. A proposal that would exceed
-    it is rejected, unless nothing else is uncommitted.
+    - ``election_ticks``: the election timeout. A follower without a leader campaigns after one to two
+      timeouts.
+    - ``eager_commit``: sends each new commit index at once, not with the next append or heartbeat. This costs
+      extra messages, and only helps reads and watches on followers.
+    - ``thrifty``: how many entries a follower may lag behind, to save messages; 0 allows no lag. Followers
+      not needed for a quorum get entries in batches of this size. They also catch up on each tick, and when
+      another follower is unreachable. The commit index is announced in the same batches, or with a heartbeat.
+    - ``max_inflight``, ``max_inflight_bytes``: the limits on a follower's unacknowledged appends. A single
+      append may exceed the byte limit.
+    - ``max_uncommitted_size``: the byte limit on a leader's uncommitted entries. A proposal that would exceed
+      it is rejected, unless nothing else is uncommitted.
     """
 
     id: int

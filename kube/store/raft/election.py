@@ -106,11 +106,10 @@ def reject_vote(raft: RaftState, message: RequestVote) -> None:
 
 
 def _adopt_peer_commit_index(raft: RaftState, message: RequestVote | VoteResponse) -> None:
-    """Advances the commit index to a peer's commit index, provided that the local log contains the peer's
-    last committed entry.
+    """Adopts a peer's commit index if the local log contains that entry.
 
-    If the newly committed entries include a configuration change, a candidate steps down, because the voters
-    may have changed. It can campaign again once the change is applied.
+    A candidate steps down if this commits a configuration change, because the voters may differ. It can
+    campaign again after applying the change.
     """
     log = raft.log
     if raft.role is Role.LEADER or not log.match_term(message.commit, message.commit_term):

@@ -59,11 +59,10 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """Handles a snapshot from the leader. It is accepted even if it does not list this member, because a
-    later log entry then adds the member.
+    """Handles a snapshot from the leader. The snapshot need not list this member, because a later log entry
+    may add the member.
 
-    The snapshot's membership does not take effect until the caller applies the snapshot, because the caller
-    may still be applying earlier entries.
+    The snapshot's membership takes effect only when the caller applies it, after any earlier entries.
     """
     _record_leader_contact(raft, message.from_)
     snapshot = message.snapshot

@@ -94,11 +94,10 @@ class RaftLog:
         return tuple(entries)
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """Returns the highest index up to ``index`` whose term is at most ``term``, and the term at that
-        index.
+        """Returns (index, term) of the last entry with at most the given index and term. The returned term is
+        0 if that entry is compacted.
 
-        After a rejected append, this lets the leader skip the entries that can't match. The returned term is
-        0 if the index is compacted.
+        After a rejected append, this lets the leader skip the entries that can't match.
         """
         index = min(index, self.last_index)
         while index > 0:
@@ -196,8 +195,8 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # While these entries were being written, one leader replaced them and a later leader sent them
-            # again. They are on disk now, so leave them out of the next Ready.
+            # These entries were replaced and then received again while being written. They are on disk now,
+            # so leave them out of the next Ready.
             self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:

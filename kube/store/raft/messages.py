@@ -60,8 +60,8 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """A configuration change for the member ``node``. If ``node`` is NO_NODE, the change does nothing; the
-    application uses that to reject a committed change.
+    """A configuration change for the member ``node``. NO_NODE makes it a no-op, which is how the application
+    rejects an already committed change.
     """
 
     type: ConfChangeType
@@ -75,8 +75,8 @@ class ConfChange(msgspec.Struct, frozen=True, tag=True, array_like=True):
 
     changes: tuple[ConfChangeSingle, ...] = ()
     transition: str = "auto"
-    """Always "auto", because joint consensus is not used. The field keeps its position in the encoded array
-    for compatibility with the logs and peers of earlier versions.
+    """Always "auto", because joint consensus is not used. The field remains so that older logs and peers stay
+    compatible.
     """
     context: object | None = None
 
@@ -120,8 +120,8 @@ class RequestVote(_Message, frozen=True, tag=True):
 class VoteResponse(_Message, frozen=True, tag=True):
     """The response to a RequestVote.
 
-    As in raft-rs, a rejection includes the index and term of the voter's last committed entry. If the voter
-    has been removed from the cluster, the candidate learns from this that it no longer needs that vote.
+    As in raft-rs, a rejection carries the index and term of the voter's last committed entry. This lets a
+    candidate learn that the voter's removal is committed, so its vote is no longer needed.
     """
 
     rejected: bool

@@ -89,8 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # Don't reset the election timer here. A member may refuse votes until its timer expires, so one
-            # that can't campaign itself could block every election.
+            # Don't reset the election timer. A member may refuse to vote while its timer runs, so resetting
+            # it could let a member that can't campaign block every election.
             election.campaign(self)
 
     def campaign(self) -> None:

@@ -16,21 +16,19 @@ _LEADER = Role.LEADER
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """The work that the application must do next, in this order.
+    """The work that the application must do next, in this order:
 
-    First, write ``snapshot``, ``entries`` and ``hard_state`` to stable storage, with an fsync if
-    ``must_sync``. Write the hard state after the entries, so that a crash can't leave a commit index without
-    its entries.
-
-    Second, send ``messages``. If ``early`` is set, they come from a leader and may be sent before the write,
-    so that followers write in parallel (dissertation §10.2.1).
-
-    Third, apply ``snapshot`` and ``committed`` to the state machine. Call ``RawNode.apply_conf_change`` when
-    you reach an entry with a ConfChange.
+    - Write ``snapshot``, ``entries`` and then ``hard_state`` to stable storage, with an fsync if
+      ``must_sync``. The hard state goes last, so that a crash can't leave a commit index without its entries.
+    - Send ``messages``. If ``early`` is set, a leader may send them first, so that followers write in
+      parallel (dissertation §10.2.1).
+    - Apply ``snapshot`` and ``committed`` to the state machine. Call ``RawNode.apply_conf_change`` for each
+      ConfChange entry.
 
     ``hard_state`` is set if the term or vote changed, or if new entries come with a new commit index. It is
-    also set after a ConfChange is applied, so that a restarted member does not request votes from removed
-    members. ``read_states`` holds the results of ``read_index``.
+    also set after a ConfChange, so that a restarted member does not ask removed members for votes.
+
+    ``read_states`` holds the results of ``read_index``.
     """
 
     hard_state: HardState | None

@@ -43,8 +43,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # If too many appends are unacknowledged, leave this one empty. It still gets a response, which
-        # restarts replication if the earlier appends were all lost.
+        # If too many appends are unacknowledged, send no entries. The response to the empty append restarts
+        # replication in case the earlier appends were lost.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -155,8 +155,8 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # The leader's own copy is a quorum only if there are no other voters. Otherwise, skip the commit
-        # check until a follower has also acknowledged an uncommitted entry.
+        # Nothing can be committed until a follower has also acknowledged a new entry, unless the leader is
+        # the only voter.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

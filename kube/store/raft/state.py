@@ -153,8 +153,8 @@ class RaftState:
         a time.
         """
         self.uncommitted_size = 0
-        """An upper bound on the bytes of the uncommitted entries. It covers all entries after
-        ``counted_commit``, the commit index when the size was last recomputed.
+        """An upper bound on the size of the uncommitted entries: the bytes of all entries after index
+        ``counted_commit``.
         """
         self.counted_commit = 0
 

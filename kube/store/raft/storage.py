@@ -50,12 +50,11 @@ class StableStorage(Storage, Protocol):
     def hard_state(self) -> HardState: ...
 
     def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:
-        """Stores the hard state and the entries, replacing any existing entries from the first new index on.
-        If ``hard_state`` is None, the stored hard state is kept.
+        """Stores the hard state (unless it is None) and the entries. Existing entries from the first new
+        index on are replaced.
 
-        If ``must_sync`` is set, the hard state and the entries must be durable before any message is sent.
-        The hard state must not survive a crash without the entries, because its commit index may refer to
-        them.
+        With ``must_sync``, both must be durable before any message is sent. The hard state must never be
+        durable without the entries, because its commit index may refer to them.
         """
         ...
 

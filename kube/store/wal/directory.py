@@ -81,9 +81,10 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_leave_followers_no_space(self, pending: int) -> bool:
-        """Returns whether a disk that the members share lacks room for all of them to write ``pending``
-        bytes. If the leader used up the space, the followers could store nothing, so not even a deletion
-        could be committed.
+        """Returns whether a shared disk lacks room for every member to write ``pending`` bytes.
+
+        The leader must not fill the disk, because without space for the followers not even a deletion can be
+        committed.
         """
         if not self._shared:
             return False

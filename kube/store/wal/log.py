@@ -41,9 +41,9 @@ _log = get_logger(__name__)
 class WalOptions(Struct, frozen=True, kw_only=True):
     """The write-ahead log's size settings, in bytes.
 
-    ``allocation`` is how much disk space is preallocated at a time. The log tries to keep half of that
-    unused, so that delete requests still fit once the disk is full. ``reserve`` is the space that only Raft's
-    own records may use.
+    - ``allocation``: how much disk space to preallocate at a time. Half of it is kept free if possible, for
+      delete requests on a full disk.
+    - ``reserve``: the space that only Raft's own records may use.
     """
 
     segment_bytes: int = 64 << 20
@@ -135,11 +135,11 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Returns whether ``size`` more bytes fit in the log without using the space reserved for Raft's own
-        records. Preallocates disk space as needed.
+        """Returns whether ``size`` more bytes fit in the log, leaving the reserve for Raft's own records.
+        Preallocates disk space as needed.
 
-        Sets ``full`` as an early warning once less than half of ``allocation`` would remain. Raises
-        LogFailedError, or OSError for errors other than lack of space.
+        Sets ``full`` early, when the spare space drops below half of ``allocation``. Raises LogFailedError,
+        or OSError for errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -155,9 +155,8 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # The disk is nearly full, but a delete request may still fit in the preallocated space. After a
-        # restart or in a new segment that space may be missing, so try to allocate only what this write
-        # needs.
+        # The disk is nearly full, but a small request such as a delete may still fit. Use the preallocated
+        # space, or else allocate only what this write needs.
         return needed <= self._allocated or self._try_preallocate_segment(needed)
 
     def _try_preallocate_segment(self, size: int) -> bool:
@@ -264,8 +263,7 @@ class Wal:
     def close(self) -> None:
         """Closes the files. Unflushed records are lost.
 
-        First syncs the file that records the log's synced length, so that recovery can detect later
-        corruption.
+        The log's synced length is first made durable, so that recovery can detect later corruption.
         """
         if self.failed is None:
             with contextlib.suppress(OSError):  # this file only helps detect corruption

@@ -1,12 +1,11 @@
-"""The framing of write-ahead log records, and the check for how much of a segment is intact.
+"""Frames write-ahead log records, and checks how much of a segment is intact.
 
-A frame contains a magic number, the payload length, a CRC-32, and how many bytes of the segment had been
-synced when the frame was written. The CRC also covers the payload, the record's offset and the segment's
-salt. A client's value or a record copied from elsewhere therefore can't be mistaken for a valid record.
+A frame holds a magic number, the payload length, a CRC-32, and the number of bytes in the segment that were
+already synced. The CRC also covers the payload, the record's offset and the segment's salt, so that copied or
+client-supplied bytes can't pass for a record.
 
-The synced byte count distinguishes a torn tail from corruption. After a power failure, data written since the
-last sync may be partly or completely missing. But if an intact record says that the bytes before some offset
-were synced, any damage to those bytes is corruption.
+The synced byte count tells corruption from a torn write. Damage to synced bytes is corruption, whereas later
+bytes may simply have been lost in a power failure.
 """
 
 import struct
@@ -96,11 +95,11 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord
 def count_torn_tail_bytes(
     file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
 ) -> int:
-    """Returns the length of the partly written data after ``end``, where the segment's intact records stop.
-    The caller must truncate that data.
+    """Returns the length of the torn write after ``end``, the end of the intact records. The caller must
+    truncate those bytes.
 
-    Raises DamagedFileError if the damage is in data that had been synced. The first ``synced`` bytes are
-    known to be synced, and so is all of a ``sealed`` segment, one that is not the last.
+    Raises DamagedFileError if synced data is damaged. The first ``synced`` bytes count as synced. A
+    ``sealed`` segment (any but the last) is synced entirely.
     """
     if end < synced:
         raise DamagedFileError(
@@ -118,12 +117,11 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Searches for an intact record that was written after the damaged bytes at ``end`` had been synced.
-    Returns its offset, or None. Such a record proves that the damage is corruption and not an interrupted
-    write.
+    """Returns the offset of an intact record proving that the damaged bytes at ``end`` had been synced, or
+    None. Such damage is corruption, not a torn write.
 
-    The search gives up after reading ``_MAX_SEARCH_FACTOR`` times the segment size. Otherwise a stored value
-    that imitates many long records could make it very slow.
+    The search reads at most ``_MAX_SEARCH_FACTOR`` times the segment size, because a stored value that
+    imitates many long records could otherwise make it very slow.
     """
     whole = bytes(data)
     left = _MAX_SEARCH_FACTOR * len(whole)

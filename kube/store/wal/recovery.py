@@ -234,9 +234,7 @@ def _replay_record(
 
 
 def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
-    """Repairs the log after a crash that happened between saving a leader's snapshot and recording that
-    snapshot in the log.
-    """
+    """Repairs the log if the process crashed after saving a leader's snapshot, but before noting that in the log."""
     if tail.start_term and tail.start_term != snapshot.term:
         tail.entries = []  # these entries conflict with the snapshot
     state = tail.hard_state

@@ -26,8 +26,9 @@ class WalIdentity(msgspec.Struct, frozen=True):
 class SegmentHeader(msgspec.Struct, frozen=True):
     """A segment's first record.
 
-    ``sequence`` is the segment's number. ``first_index`` and ``hard_state`` are the next entry index and the
-    hard state at the time the segment was created. ``salt`` is mixed into the CRC of all later records.
+    - ``sequence``: the segment's number.
+    - ``first_index``, ``hard_state``: the next entry index and the hard state when the segment was created.
+    - ``salt``: is mixed into the CRC of all later records.
     """
 
     identity: WalIdentity

@@ -40,8 +40,8 @@ _log = get_logger(__name__)
 
 
 class StorageOptions(Struct, frozen=True, kw_only=True):
-    """The options of a member's disk storage. A new snapshot is written once the log has grown by more than
-    both ``snapshot_bytes`` and the size of the last snapshot.
+    """The options of a member's disk storage. A snapshot is written once the log has grown by
+    ``snapshot_bytes`` or by the size of the last snapshot, whichever is larger.
     """
 
     wal: WalOptions = WalOptions()
@@ -208,11 +208,10 @@ class WalStorage(MemoryStorage):
         super().apply_snapshot(snapshot)
 
     async def sync_to_disk(self, syncer: Syncer) -> None:
-        """Waits until everything that was saved is durable.
+        """Waits until everything that was saved is durable. After an OSError, ``failed`` is set.
 
-        If the disk is full, this waits for free space instead of failing, because Raft has already accepted
-        the writes. That can happen only on file systems without preallocation. After an OSError, ``failed``
-        is set.
+        On a file system without preallocation, the disk may turn out to be full. This then waits for free
+        space, because Raft has already accepted the writes.
         """
         incoming = self._incoming
         if incoming is not None:
@@ -265,11 +264,10 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot, if the data has shrunk since the last one.
-        ``state_bytes`` is the data's approximate current size.
+        """Frees space on a full disk by requesting a smaller snapshot. ``state_bytes`` is the data's
+        approximate size; nothing happens unless the data has shrunk.
 
-        To make room for the new snapshot, the older of the two on disk is deleted first, along with the log
-        segments before the newer one.
+        To make room, the fallback snapshot and the log segments that only it needs are deleted first.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot_write(make_room=True)

@@ -20,10 +20,10 @@ from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, 
 
 
 class _DefaultClassPlugin:
-    """Sets the default StorageClass or IngressClass on an object that specifies no class.
-
-    Subclasses define where an object specifies its class: ``attribute`` is the spec field, and ``annotation``
-    is the legacy annotation. ``marks`` lists the annotations that make a class the default.
+    """Sets the default StorageClass or IngressClass on an object that specifies no class. Subclasses define:
+    - ``attribute``: the spec field that names the class.
+    - ``annotation``: the legacy annotation that names the class.
+    - ``marks``: the annotations that make a class the default.
     """
 
     operations = CREATE

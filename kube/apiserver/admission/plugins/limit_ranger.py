@@ -146,10 +146,10 @@ def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quanti
 def _iter_min_max_violations(
     extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
 ) -> Iterator[str]:
-    """Yields at most one error if a resource's request or limit violates a LimitRange minimum or maximum.
+    """Yields an error if a resource's request or limit violates a LimitRange minimum or maximum.
 
-    Pass ``request`` and ``limit`` as keyword arguments, in the order to check them. A missing value is an
-    error only for the one passed first.
+    The keyword arguments ``request`` and ``limit`` are checked in the order passed. Only the first must
+    contain the resource.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

@@ -233,9 +233,7 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node is authorized to request pod certificates from this signer even for a pod
-        that has no podCertificate volume for it.
-        """
+        """Returns whether the node may use this signer for pods whose podCertificate volumes don't name it."""
         asked = Attributes(
             user=ctx.user,
             verb="request-serviceaccounts-podcertificate-signer",

@@ -85,9 +85,7 @@ class PodUnderCheck(Struct, frozen=True):
     spec: PodSpec
     minor: int
     relaxes_user_namespaces: bool = False
-    """Whether to skip some checks for pods in a user namespace. From version 1.35 on, they are skipped
-    regardless of this flag.
-    """
+    """Whether pods in a user namespace skip some checks. From version 1.35 on, they always do."""
 
     def containers(self) -> Iterator[Container | EphemeralContainer]:
         yield from self.spec.init_containers

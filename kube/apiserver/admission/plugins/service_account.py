@@ -72,8 +72,8 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._rng = rng
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """Caches the completed pod specs, so that pods from the same template share one spec object. As a
-        side effect, the token volumes of these pods have the same random name.
+        """Caches the mutated pod specs. Pods from one template therefore share a spec object, including its
+        random token volume name.
         """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:

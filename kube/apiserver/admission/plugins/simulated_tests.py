@@ -17,9 +17,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""Returns the pod's images that the user has not configured. An image is configured if it has a simulated
-behavior or is mapped to a local program.
-"""
+"""Returns the pod's images that have neither a simulated behavior nor a local program configured."""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

@@ -60,9 +60,7 @@ class PortForwardSession:
 
     async def _serve_spdy(self, connection: UpgradableConnection, pipe: SpdyTransport) -> None:
         halves: dict[str, Channel] = {}
-        """Each connection needs a data channel and an error channel. This maps a request ID to whichever of
-        the two was opened first.
-        """
+        """Maps a request ID to its first channel (data or error), until the client opens the second."""
         work = _PortForwardTaskGroup(connection)
 
         async def forward_and_remove_channels(data: Channel, error: Channel, port: int) -> None:

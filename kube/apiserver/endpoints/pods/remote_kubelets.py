@@ -56,8 +56,8 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 class RemoteKubelets:
     def __init__(self, nodes: ObjectLookup, trust: Callable[[], TlsConfig], dial: Dial | None = None) -> None:
-        """``trust`` returns the TLS settings for connecting to kubelets, with the current client certificate.
-        ``dial`` opens a connection to a node in a separate network, and returns None for any other node.
+        """``trust`` returns the current TLS settings for connecting to kubelets. ``dial`` connects to a node
+        in a separate network, or returns None if the node is not there.
         """
         self._dial_inside = dial
         self._nodes = nodes

@@ -37,9 +37,7 @@ class CertificateStrategy(Strategy):
 
 
 class CertificateStatusStrategy(StatusStrategy):
-    """Lets signers update the status, except the Approved and Denied conditions. Validation rejects adding or
-    removing those.
-    """
+    """Lets signers update the status, except the Approved and Denied conditions."""
 
     def prepare_for_update(
         self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
@@ -64,9 +62,7 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Undoes a client's edits to the conditions of type `kind`. If the client added or removed such a
-    condition, returns ``new`` unchanged, so that validation rejects the update.
-    """
+    """Restores the stored conditions of type `kind`. Added or removed conditions are left for validation to reject."""
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
         return new

@@ -59,8 +59,7 @@ def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
     """Returns an access review's field selector and label selector as strings, and a message about any
     ignored parts.
 
-    Ignoring part of a selector cannot grant extra access, because the review then checks access to more
-    objects.
+    Ignoring a part is safe: a broader selector needs more permissions, not fewer.
     """
     of_fields, first = _selector_to_string(
         "fieldSelector", asked.field_selector, fields.parse_field_selector, _format_field_requirements

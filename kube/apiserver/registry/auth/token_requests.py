@@ -40,8 +40,8 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_TOKEN_LIFETIME: Final = 365 * 86400
-"""The actual lifetime of the tokens in pods' default service account volumes. It is far longer than
-requested, so that clients that never reload their token keep working.
+"""The lifetime of the service account tokens that pods mount by default. It is long, so that clients that
+never reload their token keep working.
 """
 
 _RESOURCE_BY_BOUND_KIND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}

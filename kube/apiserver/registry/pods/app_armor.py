@@ -16,8 +16,8 @@ from kube.apiserver.registry.context import Context
 
 
 def with_app_armor_fields(ctx: Context, pod: Pod, spec: PodSpec) -> PodSpec:
-    """Returns ``spec`` with AppArmor fields set from the pod's annotations. Warns about annotations that have
-    no matching field.
+    """Returns ``spec`` with AppArmor fields set from the pod's annotations. Warns that the annotations are
+    deprecated.
     """
     if not has_container_annotations(pod.metadata.annotations):
         return spec

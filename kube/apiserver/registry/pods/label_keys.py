@@ -17,9 +17,7 @@ AffinityT = TypeVar("AffinityT", PodAffinity, PodAntiAffinity)
 
 
 def with_label_keys_merged(pod: Pod, *, in_constraints: bool = True) -> PodSpec:
-    """Returns the pod's spec with the values of its own labels merged into its affinity and topology spread
-    selectors.
-    """
+    """Returns the pod's spec with matchLabelKeys and mismatchLabelKeys merged into the label selectors."""
     spec = pod.spec
     if spec.affinity is None and not spec.topology_spread_constraints:
         return spec

@@ -177,9 +177,7 @@ class ResizeStrategy(StatusStrategy):
     subresource: ClassVar[str] = "resize"
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Discards all changes except the resize. If containers were added or removed, discards nothing, so
-        that validation rejects the update.
-        """
+        """Discards all changes except the resize. Added or removed containers are left for validation to reject."""
         spec = _apply_resize(new.spec, old.spec)
         if spec is None:
             return _bump_generation_if_changed(new, old)

@@ -105,8 +105,8 @@ class ServiceAllocator:
 
 
 class AllocationTransaction:
-    """The allocations made for one Service write. Node ports that a Service stops using are freed when the
-    watch sees the change.
+    """The cluster IPs and node ports allocated for one Service write, so that they can be released if the
+    write fails.
     """
 
     def __init__(self, allocator: ServiceAllocator, ctx: Context, service: Service) -> None:

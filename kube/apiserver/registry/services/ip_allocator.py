@@ -41,10 +41,8 @@ class InvalidAddressError(AllocationError):
 class IPAllocator:
     """Allocates cluster IPs.
 
-    ``default`` holds the default Service CIDRs, separated by commas. It is needed because some clusters store
-    no ServiceCIDR object for them.
-
-    ``prepare`` waits until the missing IPAddress objects of Services from earlier releases have been created.
+    - ``default``: the comma-separated default Service CIDRs, which may have no ServiceCIDR object.
+    - ``prepare``: waits until every existing Service has its IPAddress objects.
     """
 
     def __init__(

@@ -25,7 +25,7 @@ class LegacyIPAllocator(IPAllocator):
         self._starting = asyncio.Lock()
 
     async def allocate(self, ctx: Context, service: Service, ip: str) -> None:
-        await self.dry_run_allocate(ip)  # words the error for an IP outside the range as upstream does
+        await self.dry_run_allocate(ip)  # raises upstream's error if the IP is out of range
         await super().allocate(ctx, service, ip)
 
     async def try_reserve(self, ctx: Context, service: Service, ip: str) -> bool:  # noqa: ARG002  # required by the base class

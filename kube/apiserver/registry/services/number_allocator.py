@@ -24,8 +24,8 @@ class NumberRange(NamedTuple):
     static: int
 
     def iter_candidates(self, rng: SeededRandom) -> Iterator[int]:
-        """Yields all numbers in the order in which to try them. Those set aside for explicit requests come
-        last. Each of the two groups starts at a random offset.
+        """Yields all numbers in allocation order: the dynamic part of the range, then the static part. Each
+        part starts at a random offset.
         """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):

@@ -214,11 +214,11 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """Returns the offset at which the element headers end and the elements' data begins. Raises
-    CorruptFileError if the headers don't fit in the node.
+    """Returns the offset at which the element headers end and their data begins. Raises CorruptFileError if
+    the headers don't fit in the node.
 
-    Callers start from this offset to check that elements don't overlap. Overlapping elements would let a
-    small corrupt file expand to a huge amount of data.
+    Callers use the offset to reject overlapping elements, which could make a small file expand to a huge
+    size.
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):

@@ -29,8 +29,8 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
-"""The maximum size of a leaf, unless a single element is larger. It is several pages, because a one-page leaf
-fits only one 2 KB value and would be half empty.
+"""The maximum size of a leaf, unless a single element is larger. Leaves span several pages, because a single
+page with one 2 KB value would be half empty.
 """
 ELEMENTS_PER_YIELD: Final = 500
 """How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""
@@ -116,8 +116,8 @@ def pages_needed(size: int) -> int:
 
 
 class BulkWriter:
-    """Writes a bbolt file in two passes. First exhaust ``assign_pages``, which assigns the pages. Then
-    iterate over ``encode_btree_nodes`` to get the bytes.
+    """Writes a bbolt file in two passes. Run the generator ``assign_pages`` to its end, then get the bytes
+    from ``encode_btree_nodes``.
     """
 
     def __init__(self, buckets: Sequence[Bucket]) -> None:

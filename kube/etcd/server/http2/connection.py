@@ -1,11 +1,9 @@
-"""The server side of one HTTP/2 connection (RFC 9113) as a state machine. It consumes bytes, calls stream
-receivers and produces bytes.
+"""The server side of one HTTP/2 connection (RFC 9113), as a state machine without I/O.
 
-This module does no I/O. The bytes to write are collected in ``output``. If bytes are added there by any
-method but ``receive``, the ``wake`` callback is called.
+Bytes to write are collected in ``output``. The ``wake`` callback signals new output, except during
+``receive``.
 
-A protocol violation ends the stream or the connection, as the RFC specifies. The memory that a peer can
-consume is bounded.
+A protocol violation ends the stream or the connection, as the RFC specifies. A peer's memory use is bounded.
 """
 
 from collections import deque
@@ -73,8 +71,8 @@ class Connection:
         """The stream ID, flags and data of a header block that is waiting for CONTINUATION frames."""
         self._ended_early: dict[int, None] = {}
         self._blocked: dict[Stream, None] = {}
-        """Streams whose own flow control window allows sending, but which are blocked by the connection's
-        window or by the transport.
+        """Streams that are blocked by the connection's flow control window or by the transport, not by their
+        own window.
         """
         self._queued = 0
         """The total bytes queued on all streams."""
@@ -236,9 +234,8 @@ class Connection:
     def call_when_not_congested(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested.
 
-        Only one queued callback is woken at a time. A callback that no longer wants to send returns False, so
-        that the next one runs instead. After sending, call ``wake_next_waiter``. The transport also calls
-        that method after writing ``output``.
+        Callbacks run one at a time. Return False to pass to the next callback. Otherwise, send the data and
+        then call ``wake_next_waiter``.
         """
         self._waiting.append(turn)
 

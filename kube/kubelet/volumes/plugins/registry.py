@@ -1,5 +1,5 @@
-"""Finds the plugin for a volume. Projected volumes are handled by the volume manager itself, because they are
-refreshed later.
+"""Finds the plugin for a volume type. The volume manager handles projected volumes itself, because it must
+keep refreshing them.
 """
 
 from collections.abc import Awaitable, Callable, Mapping

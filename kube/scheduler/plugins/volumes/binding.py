@@ -122,8 +122,8 @@ class VolumeBinding(VectorPlugin):
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
         """Returns the existing volumes that each of the pod's PVCs can bind to.
 
-        ``verdict`` may have been computed for another pod. Results are reused only between pods whose PVCs
-        all need new volumes, so each PVC then gets an empty list.
+        If ``verdict`` was cached for another pod, the lists are empty, because only pods that need new
+        volumes for all PVCs share results.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options

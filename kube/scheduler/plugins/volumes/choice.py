@@ -47,8 +47,8 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""An index key for PersistentVolumes: (StorageClass, PVC namespace, PVC name). The PVC is the one that the
-volume is reserved for. An unreserved volume has an empty PVC namespace and name.
+"""An index key for PersistentVolumes: (StorageClass, claimRef namespace, claimRef name). The last two are ""
+for a volume without a claimRef.
 """
 
 
@@ -60,8 +60,8 @@ class VolumeFilterResult(Struct, eq=False):
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """Pairs each unbound PVC with a list of (existing volume, mask of the nodes on which the PVC would get
-    that volume). On nodes that are in no mask, a new volume would be provisioned.
+    """For each unbound PVC, a list of (existing volume, mask of the nodes where that volume would be used).
+    On all other nodes, the PVC needs a new volume.
     """
 
 
@@ -93,9 +93,10 @@ class VolumeMatcher:
             self._buckets.setdefault(_volume_index_key(new), {})[new.metadata.name] = new
 
     def will_provision_volume(self, claim: PersistentVolumeClaim) -> bool:
-        """Returns whether the PVC is certain to get a newly provisioned volume. For that, the PVC must have
-        no volume and no selected node, no existing volume may match, and the driver must not report capacity
-        limits.
+        """Returns whether the PVC is certain to get a newly provisioned volume. This requires that:
+        - the PVC has no volume and no selected node
+        - no existing volume matches
+        - the driver does not report storage capacity
         """
         metadata, storage_class = claim.metadata, self.classes.get("", get_pvc_storage_class_name(claim))
         return (
@@ -199,8 +200,8 @@ class VolumeMatcher:
     def _candidate_volumes(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
         """Returns the volume reserved for the PVC, or else the free volumes, smallest first.
 
-        A volume that was chosen for this PVC while scheduling another pod counts as reserved. This keeps two
-        pods that share the PVC from choosing different volumes.
+        A volume that the scheduler has already chosen for the PVC counts as reserved, so that pods that share
+        the PVC agree on one volume.
         """
         uid = claim.metadata.uid
         found = [

@@ -26,9 +26,7 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _VOLUME_LIMIT_EXCEEDED_CODE: Final = 1
 _FIRST_MISSING_DRIVER_CODE: Final = 2
-"""Rejection code ``_FIRST_MISSING_DRIVER_CODE + i`` means that the node lacks the CSI driver at index ``i``
-of the pod's required drivers.
-"""
+"""The first of the rejection codes for a missing CSI driver. Each driver that the pod requires has its own code."""
 
 
 class NodeVolumeLimits(VectorPlugin):

@@ -27,8 +27,8 @@ class VolumeBindingPlan(Struct, eq=False):
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The entries that this pod added to ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``, as (dict,
-    key) pairs, so that Unreserve can remove them. If pods share a PVC, only the first pod adds an entry.
+    """The pod's entries in ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``, as (dict, key) pairs for
+    Unreserve to remove. A shared PVC's entry belongs to the first pod that chose it.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""

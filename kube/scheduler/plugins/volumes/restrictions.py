@@ -33,7 +33,7 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _ReadWriteOncePodPvcState(Struct):
-    """The names of the pod's ReadWriteOncePod PVCs, and the number of uses of these PVCs by other pods."""
+    """The pod's ReadWriteOncePod PVCs, and how many times other pods use them."""
 
     names: frozenset[str]
     users: int
@@ -127,11 +127,10 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_ids_with_shareable_flag(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns (disk ID, is shareable) pairs for a volume. A disk is shareable between pods on a node if it is
-    read-only, except for AWS EBS disks.
+    """Returns (disk ID, is shareable) pairs for a volume. Pods on one node can share any read-only disk
+    except AWS EBS.
 
-    A Ceph RBD disk gets one ID per monitor, because two RBD volumes for the same image conflict if they have
-    any monitor in common.
+    A Ceph RBD image gets one ID per monitor, because a single common monitor is enough for a conflict.
     """
     if (gce := volume.gce_persistent_disk) is not None:
         return [(("gce", gce.pd_name), gce.read_only)]

@@ -46,8 +46,8 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Returns the key under which the pod's filter results are cached. Pods whose volumes have no zone
-        labels all share the empty key. Other pods get None and are not cached.
+        """Returns the cache key for the pod's filter results: ``()`` if its volumes have no zone labels, and
+        otherwise None, which disables caching.
         """
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 

@@ -53,7 +53,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     """The built-in resources plus the custom resources defined in the cluster dump and the manifests."""
     objects: Mapping[str, tuple[Any, ...]] = {}
     tasks: Mapping[str, tuple[TracePodBatch, ...]] = {}
-    """Maps each workload name to the rows of its CSV trace. ``objects`` is keyed by workload name too."""
+    """The rows of each workload's CSV trace, by workload name."""
     applied: Mapping[int, tuple[tuple[Mapping[str, Any], Any], ...]] = {}
     """Maps each step's index to the objects it applies, as (raw dict, typed object) pairs."""
     targets: Mapping[int, Any] = {}
@@ -84,8 +84,10 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
 
     def resolve_node_failures(self, machine: KubeletConfig) -> list[NodeFailure]:
-        """Returns the scenario's node failures, with their selectors evaluated for this node. For a node from
-        a cluster dump, the labels come from its Node object, because its kubelet configuration has none.
+        """Returns the scenario's node failures, each with ``node`` set to this node's name if it matches, or
+        else to "".
+
+        A node from a cluster dump is matched by the labels of its Node object.
         """
         name = machine.node_name
         node = self.origin and self.origin.stored.get(

@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
-"""The start of the note that says that a cluster dump's autoscalers were disabled. This note is not shown,
-because a scenario enables the autoscalers again.
+"""Identifies the cluster import's note about disabled autoscalers. The note is hidden, because a scenario
+enables them again.
 """
 
 

@@ -31,8 +31,8 @@ _SCIENTIFIC_NOTATION_PATTERN: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[
 
 
 class CsvColumnSpec(Struct, frozen=True):
-    """A known CSV column. ``names`` are its accepted headers. If the header names a unit, ``units`` gives the
-    suffix to append to each value.
+    """A known CSV column. ``names`` are its accepted headers. ``units`` maps a unit in the header to the
+    suffix for the column's values.
     """
 
     names: tuple[str, ...]

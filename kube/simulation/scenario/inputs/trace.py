@@ -106,11 +106,10 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Returns "d" if the times look like spreadsheet dates (days since 1900), or "" if they look like
-    seconds.
+    """Returns "d" if the times look like spreadsheet dates (days since 1900), or "" for seconds.
 
-    Dates must all lie in ``_SERIAL_DAYS`` and have decimals that look like times of day. If all times lie in
-    that range, a warning is added either way, because the guess may be wrong.
+    Only times that all lie in ``_SERIAL_DAYS`` are ambiguous. They count as dates if their decimals look like
+    times of day, and they always cause a warning.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

@@ -59,9 +59,8 @@ class ReadyThreshold(str):
         return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
-        """Returns whether a workload met the threshold. ``fewest`` is its lowest number of ready replicas,
-        and ``lowest`` its lowest ratio of ready to desired replicas. A workload that always had all desired
-        replicas ready passes, however few they were.
+        """Returns whether a workload met the threshold, given its lowest ready count (``fewest``) and lowest
+        ready/desired ratio (``lowest``). A workload that was always fully ready passes, whatever its size.
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9

@@ -107,7 +107,7 @@ class WorkloadAvailabilityStats:
             self.gap, gap.end = None, now
             if (
                 now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # use the current desired count, because the earlier one may have been stale, as with DaemonSets
+            ):  # in a gap this short, the earlier desired count may have been stale (as for DaemonSets)
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
@@ -159,8 +159,8 @@ class AvailabilityTracker:
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The replicas lost during each ongoing operation, such as a node drain. The caller adds an entry
-        when the operation starts and removes it afterwards. Each lost replica is recorded in all entries.
+        """The replicas lost during each ongoing operation, such as a node drain. Callers add and remove the
+        entries. Each loss is recorded in every entry.
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
@@ -269,8 +269,8 @@ class AvailabilityTracker:
             self.unexplained[replicas] = None
 
     def _record_ready_replica_loss(self, now: float, replicas: WorkloadAvailabilityStats, pod: Pod) -> None:
-        """Records that a replica is no longer ready. A preliminary reason is taken from the pod's last known
-        state, in case the pod is deleted before ``kube why`` can diagnose it.
+        """Records that a replica is no longer ready, with a provisional reason. The pod may be gone by the
+        time ``kube why`` runs a full diagnosis.
         """
         gap = replicas.gap
         if gap is None:

@@ -31,9 +31,7 @@ _TRANSIENT_REASONS: Final = (
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""How often a normally transient warning must occur before it is reported. An HPA takes two minutes to warn
-this often.
-"""
+"""A normally transient warning is reported once it has occurred this many times. For an HPA, that takes two minutes."""
 
 
 class ScenarioMeasurements:

@@ -95,8 +95,8 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # There is no data if no pod that requests this resource was ever scheduled. Count the resource as
-        # fully used in that case.
+        # Treat the resource as fully used if it has no data, which happens when no pod requesting it was ever
+        # scheduled.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
@@ -120,8 +120,8 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (display name, availability) pairs, worst first. An object that is the only one in its scenario
-    workload is shown under that workload's name.
+    """Returns (display name, availability) pairs, worst first. If a scenario workload has just one object,
+    the workload's name is displayed.
     """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
