@@ -21,7 +21,9 @@ T = TypeVar("T")
 
 
 class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
-    """A change to a watched object. The content of `object` depends on the event type:
+    """A change to a watched object.
+
+    The content of `object` depends on the event type:
     - ADDED, MODIFIED: the new state.
     - DELETED: the last state, with the deletion's resourceVersion.
     - BOOKMARK: only a resourceVersion.

@@ -278,7 +278,9 @@ class TypedClient:
         field_validation: str = "",
         force: bool = False,
     ) -> T:
-        """Patches an object. The default patch type is:
+        """Patches an object.
+
+        The default patch type is:
 
         - a JSON patch if ``patch`` is a list
         - otherwise a strategic merge patch, or a merge patch for a custom resource

@@ -60,6 +60,7 @@ def array_max(numbers: Ints) -> int:
 
 class NodeColumns:
     """The state of all nodes as NumPy arrays, with one entry per node.
+
     - ``count`` is the number of nodes. ``size`` also includes unused entries.
     - ``log`` holds the latest changes to pods and allocatable resources.
     - ``structure`` is a counter that increases with every other kind of change.
