@@ -58,7 +58,7 @@ class ComponentHttpsServer:
         add_process_metrics(metrics)
 
     async def listen(self, host: str, port: int) -> None:
-        """Raises ListenError."""
+        """Starts serving HTTPS on the address. Raises ListenError."""
         server = Server(self._handle_http_request, host=host, port=port, tls=self._tls)
         await server.start()
         self._server = server

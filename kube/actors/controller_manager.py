@@ -123,10 +123,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         watch_crds: bool = True,
     ) -> None:
         """``resources`` lists the served resources, by default the built-in ones. If ``watch_crds`` is false,
-        it must include the custom resources.
+        ``resources`` must also list the custom resources.
 
-        ``activated`` records which on-demand controllers have started. Pass the same set after a restart, so
-        that they start immediately and clean up after objects deleted during the restart.
+        Some controllers start only when they are first needed, and ``activated`` records which of them have
+        started. Pass the same set after a restart, so that they start immediately and clean up after objects
+        deleted during the restart.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -295,8 +296,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
-            # After a restart, requeue the keys that were waiting for a stale cache. If a key's object was
-            # deleted, no informer would queue it again.
+            # After a restart, requeue the keys that were waiting for the cache to catch up. The informers
+            # would not requeue the key of an object that has been deleted.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),
@@ -326,7 +327,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
     ) -> list[str]:
         for key in first:
             ref.tell(key)
-        if caches:  # remove the handlers from before the controller's restart
+        if caches:  # the controller is restarting, so remove its old informer handlers
             self.informers.remove_handlers(f"{name}/")
 
         def add_watch_handler(number: int, watch: Watch[Any]) -> str:

@@ -41,14 +41,14 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """The name of the subset of controllers that this process runs, or "" for all controllers. Each subset
-    has its own Lease, and pauses while another process runs all controllers.
+    """Names the subset of controllers that this process runs, or is "" if it runs all of them. Each subset
+    has its own Lease. A subset pauses while any other process is running all controllers.
     """
 
 
 def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> str:
-    """Returns the ``LeaderElectionSettings.part`` name for a subset of controllers, or an empty string if all
-    are chosen.
+    """Returns a name for the chosen subset of controllers, or "" if all are chosen. Each subset has its own
+    leader election Lease (see ``LeaderElectionSettings.part``).
     """
     if len(chosen) == len(known):
         return ""
@@ -94,8 +94,8 @@ class LeaderElectedRunner(Actor[None]):
             get_underlying_clock(context.clock)
         )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
-        # Measure Lease expiry with the stopwatch. The event loop's cached time could be stale after the
-        # process was suspended.
+        # With a real clock, measure Lease expiry with ``stopwatch``, which reads the time directly. The event
+        # loop's cached time can be stale after the process was suspended.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))
@@ -193,7 +193,9 @@ class LeaderElectedRunner(Actor[None]):
             await self.context.clock.sleep(self._candidacy.config.retry_period)
 
     async def _stop_when_main_lease_is_taken(self, ref: Ref[Any]) -> None:
-        """Stops this subset of controllers when another process acquires the Lease for the full component."""
+        """Stops the controllers in this process, which are only a subset, when another process acquires the
+        Lease for running all controllers.
+        """
         self._has_yielded = False
         await self._observer.wait_for_lease_state(self._full_lease, held=True)
         self._has_yielded = True

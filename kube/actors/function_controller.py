@@ -151,8 +151,8 @@ class Controller:
 
 
 def _create_actor_system(client: Client) -> ActorSystem:
-    """Creates an actor system with a fixed seed and the event loop's existing stopwatch, so that simulated
-    runs are deterministic.
+    """Creates an actor system for deterministic simulated runs. It has a fixed seed, and measures durations
+    with the event loop's existing time source.
     """
     return ActorSystem(
         clock=client.clock, chance=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch

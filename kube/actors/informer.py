@@ -45,12 +45,14 @@ Handler = Callable[[T | None, T | None], Sequence[Tell]]
 """Maps a change (old, new) to the messages to send. It must be fast and have no side effects."""
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""Maps an object change (old, new) to the work queue keys to send to one actor. If there are no keys, return
-an empty tuple or list, which is faster to check than an empty iterator.
+"""A function that maps an object change (old, new) to the work queue keys for one actor. For no keys, it
+should return an empty tuple or list, which is faster to check than an empty iterator.
 """
 
 Missed = Callable[[T | None, T | None], str]
-"""Returns a fallback key for a change (old, new) if the ``Keys`` function raised an exception."""
+"""A function that returns a fallback work queue key for an object change (old, new). It is called if the
+``Keys`` function raised an exception.
+"""
 
 
 class WatchStream(ListWatch[T]):
@@ -79,8 +81,9 @@ class WatchStream(ListWatch[T]):
 def _make_message_sending_listener(
     name: str, handler: Handler[T], on_synced: tuple[Tell, ...]
 ) -> Listener[T]:
-    """Returns a listener that sends the messages that ``handler`` returns for each change. After the initial
-    list, it sends ``on_synced``. If the handler raises, nothing is sent for that change.
+    """Returns an informer listener that calls ``handler`` for each change and sends the actor messages that
+    it returns. If ``handler`` raises, nothing is sent for that change. After the initial list, the messages
+    in ``on_synced`` are sent.
     """
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
@@ -98,8 +101,8 @@ def _make_message_sending_listener(
 
 
 def _make_enqueue_keys_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
-    """Returns a listener that sends the actor ``ref`` the keys for each change. After the initial list, it
-    also sends the message ``synced``.
+    """Returns an informer listener that computes the work queue keys for each change and sends them to the
+    actor ``ref``. After the initial list, it sends the message ``synced``.
     """
 
     def send_keys_for_change(old: T | None, new: T | None) -> Awaitable[None] | None:
@@ -162,7 +165,9 @@ class Informer(SharedInformer[T]):
     def add_key_subscriber(
         self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any
     ) -> None:
-        """Like ``add_handler``, but all keys and ``on_synced`` go to one actor."""
+        """Sends the actor ``ref`` the work queue keys that ``keys(old, new)`` returns for each change.
+        Otherwise works like ``add_handler``.
+        """
         self._set_listener(name, _make_enqueue_keys_listener(ref, keys, missed, on_synced))
 
     def _set_listener(self, name: str, listener: Listener[T]) -> None:
@@ -171,7 +176,9 @@ class Informer(SharedInformer[T]):
         self.listen(listener)
 
     def _make_initial_sync_notifier(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
-        """Returns a listener that sends ``on_synced`` after the initial list and then unregisters itself."""
+        """Returns a listener that waits for the initial list, sends the messages in ``on_synced``, and
+        unregisters itself.
+        """
 
         def notify_when_synced(old: T | None, new: T | None) -> Awaitable[None] | None:
             if old is not None or new is not None:

@@ -11,9 +11,11 @@ from kube.client.typed import TypedClient
 
 
 class ObjectChanged(msgspec.Struct, frozen=True):
-    """A change to an object. A message with neither ``old`` nor ``new`` marks the end of the initial list.
+    """An actor message that reports a change to an API object. A message with neither ``old`` nor ``new``
+    marks the end of the initial list.
 
-    ``to`` is the actor instance that subscribed, so that a restarted actor can recognize stale messages.
+    ``to`` is the actor instance that subscribed, so that a restarted actor can ignore messages meant for its
+    predecessor.
     """
 
     to: Actor[Any]

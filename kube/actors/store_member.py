@@ -28,8 +28,8 @@ class StoreMember(Actor[Input]):
     """Runs one member of the store. The member is rebuilt from its storage at each start, so a crash or a
     stop loses no acknowledged write.
 
-    The mailbox has no byte limit, because its senders have their own: ``front.MAX_BYTES_IN_FLIGHT`` for
-    proposals, and ``max_inflight_bytes`` for the Raft leader's entries.
+    The mailbox needs no byte limit, because the senders are already limited. ``front.MAX_BYTES_IN_FLIGHT``
+    limits proposals, and ``max_inflight_bytes`` limits the Raft leader's entries.
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)

@@ -20,13 +20,16 @@ NAME: Final = "volume-reclaimer"
 
 
 class VolumeReclaimer(Actor[Any]):
-    mailbox = MailboxSpec(capacity=64)  # limits how many changes queue up during a directory removal
+    # limits the PersistentVolume events that queue up while a volume's data is deleted
+    mailbox = MailboxSpec(capacity=64)
 
     def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:
         self._client = TypedClient(transport)
         self._volumes = volumes
         self._listed: set[str] | None = set()
-        """The directory names of the volumes seen during the initial list, or None once that list is complete."""
+        """The directory names of the PersistentVolumes that exist at startup. Set to None once the informer
+        has listed them all.
+        """
 
     def on_start(self) -> None:
         start_informer_for_actor(self, self._client, PersistentVolume)

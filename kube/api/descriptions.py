@@ -92,7 +92,9 @@ def read_descriptions(root: Path) -> OpenAPITypeDescriptions:
 
 @cache
 def load_descriptions() -> OpenAPITypeDescriptions:
-    """Returns the descriptions from the installed package, or an empty set. The first call takes about 20 ms."""
+    """Returns the API field descriptions from the optional ``kubernetes-validate`` package. They are empty if
+    it is not installed. The first call takes about 20 ms.
+    """
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:
         return _NO_DESCRIPTIONS

@@ -49,7 +49,7 @@ class DiscoveryDocuments:
         self.aggregated_versions = (
             ("v2",) if "AggregatedDiscoveryRemoveBetaType" in features else ("v2", "v2beta1")
         )
-        """The served versions of aggregated discovery. They have the same structure."""
+        """The API versions in which aggregated discovery is served. All versions use the same document structure."""
         self._cached = _DiscoveryDocumentCache(table.revision)
         self.has_builtin_group = table.has_builtin_group
 

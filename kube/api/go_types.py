@@ -35,7 +35,9 @@ def _qualified_field_name(package: str, name: str, field: str) -> str:
 
 
 def _find_field(package: str, name: str, field: str) -> Field | None:
-    """Returns the field's entry in ``fields.tsv``, or None for ``apiVersion`` and ``kind``, which that file omits."""
+    """Looks up a field of a Go API type in ``fields.tsv``. Returns None for ``apiVersion`` and ``kind``,
+    which that file omits.
+    """
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 
@@ -55,7 +57,7 @@ def format_expected_go_type(mismatch: TypeMismatch) -> str:
     declared = field.go_type.removeprefix("*")
     for _ in outer[len(inner) :]:
         found = _ELEMENT_TYPE_PATTERN.fullmatch(declared)
-        if found is None:  # the element type of a named list type is unknown
+        if found is None:  # the name of a named list type does not reveal its element type
             return mismatch.wanted
         declared = found[1]
     version = package.rpartition("/")[2]

@@ -103,8 +103,8 @@ def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) ->
 
 
 def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
-    """Returns (name, default) for each key field of a list. A scalar without ``omitempty`` or a declared
-    default uses its Go zero value.
+    """Returns (name, default) for each field that identifies the items of a list. If a field declares no
+    default and is a scalar without ``omitempty``, the default is its Go zero value.
     """
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _list_map_key_default(declared[name])) for name in field.list_keys)

@@ -47,9 +47,7 @@ class GoStructPatchSchema:
 
 
 class MapSchema:
-    """The patch schema of a map of structs, where every key has the same schema. Implements
-    ``strategic.PatchSchema``.
-    """
+    """The patch schema of a map whose values are all structs of one type. Implements ``strategic.PatchSchema``."""
 
     def __init__(self, item: PatchSchema) -> None:
         self._item = item
@@ -78,8 +76,8 @@ def _schema_for_go_type(go_type: GoType) -> PatchSchema:
 
 
 def go_package_and_type_name(cls: type) -> tuple[str, str]:
-    """Returns the package and name under which ``fields.tsv`` lists a generated Struct, such as ``("apps/v1",
-    "Deployment")``.
+    """Returns the Go package and type name of a generated Struct, such as ``("apps/v1", "Deployment")``. The
+    pair identifies the type in ``fields.tsv``.
     """
     module = cls.__module__.rpartition(".")[2]
     if module == "v1":

@@ -56,9 +56,9 @@ def identity_converter(value: Any) -> Any:
 
 
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
-    """Returns the value to use for an argument, or raises TypeError.
+    """Checks an argument's type and returns the value to use. Raises TypeError.
 
-    A wrongly typed None, 0 or "" is replaced by the parameter's default, if that default is also falsy.
+    If the value is None, 0 or "" and has the wrong type, a falsy default of the parameter is used instead.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
@@ -74,8 +74,8 @@ def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conver
 
 
 def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
-    """A class decorator that adds argument checks to all public methods, including inherited ones. See
-    ``Conversions``.
+    """A class decorator that type-checks the arguments of all public methods, including inherited ones. Each
+    keyword names an argument, and gives a function that converts its value if the type is wrong.
     """
 
     def decorate(cls: C) -> C:
@@ -98,7 +98,9 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
-    """Maps each argument name to the types that are known to be valid, so that the slower full check can be skipped."""
+    """Maps each parameter name to its annotated types. An argument of exactly such a type skips the slower
+    full check.
+    """
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
@@ -129,7 +131,9 @@ def _wrap_with_type_checks(
 
 
 def _type_error_message(path: str, value: Any, form: Any) -> str:
-    """Returns an error message if the value or one of its items has the wrong type, or an empty string."""
+    """Checks a value and its items against the type ``form``. Returns an error message, or an empty string if
+    the types match.
+    """
     forms = _union_members(form)
     if not all(map(_is_isinstance_checkable, forms)):
         return ""
@@ -161,7 +165,8 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    # Reject a string where a list is expected, unless it is too short to be split into characters, like "*".
+    # A string is not accepted as a list, because it would be split into characters. A string of at most one
+    # character, such as "*", is harmless.
     if kind in _LIST_LIKE_TYPES:
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))

@@ -97,7 +97,9 @@ class ConfigFile:
         return self.decode_subtree(tree, (), form, decode)
 
     def decode_versioned_config(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
-        """Decodes a Kubernetes configuration object. A mapping passed from Python may omit kind and apiVersion."""
+        """Decodes a versioned configuration, after checking its kind and apiVersion. These two fields are
+        required in a file, but optional in a Python mapping.
+        """
         if isinstance(self._tree, dict):
             defaults = (kind, versions[0]) if self._data is None else ("", "")
             given, version = (
@@ -216,14 +218,16 @@ def parse_path(text: str) -> Path:
 
 
 def build_error_at_field_path(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
-    """Returns the error for the value at ``steps`` in ``data``, which must be valid YAML."""
+    """Returns a ConfigFileError that points to the line of the field path ``steps``. ``data`` is the file's
+    content, and must be valid YAML.
+    """
     return ConfigFileError(source, find_line(data, steps), _format_field_path(steps), why)
 
 
 def _locate_and_describe_error(
     error: msgspec.ValidationError, form: Any, tree: Any, decode: Decode | None
 ) -> tuple[Path, str]:
-    """Returns the path of the invalid value in ``tree`` and a readable error message."""
+    """Returns the path of the invalid value in the parsed configuration ``tree``, and a readable error message."""
     parts = _MESSAGE_AND_PATH.fullmatch(str(error))
     assert parts is not None
     place, dots, _ = (parts[2] or "").partition("[...]")

@@ -26,7 +26,7 @@ FieldGetter = Callable[[str], str]
 
 
 class FieldRequirement(msgspec.Struct, frozen=True):
-    """`field=value`, or `field!=value` when not `equal`."""
+    """One term of a field selector: `field=value`, or `field!=value` if `equal` is false."""
 
     field: str
     equal: bool

@@ -73,7 +73,7 @@ def _is_email(text: str) -> bool:
 
 def _is_hostname(text: str) -> bool:
     """Returns whether the string is a hostname. Any Unicode letter is allowed, and symbols such as `$` are
-    treated like digits.
+    allowed wherever a digit is.
     """
     plain = "".join(_HOSTNAME_CLASS.get(unicodedata.category(char)[0], char) for char in text)
     fits = len(text.encode()) <= 255 and all(len(label.encode()) <= 63 for label in text.split("."))

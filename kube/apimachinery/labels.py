@@ -238,7 +238,7 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
 
 
 def parse_selector_or_match_nothing(selector: LabelSelector | None) -> Selector:
-    """Converts a LabelSelector, treating a malformed one as matching nothing. Older releases stored such selectors."""
+    """Converts a LabelSelector. A malformed selector, which older releases may have stored, matches nothing."""
     try:
         return from_label_selector(selector)
     except SelectorError:

@@ -327,7 +327,9 @@ def name_is_dns_subdomain(name: str, prefix: bool = False) -> Complaints:
 
 
 def check_subdomain_unless_prefix(name: str, prefix: bool = False) -> Complaints:
-    """Validates a DNS subdomain name, but accepts any generateName prefix."""
+    """Validates a name as a DNS subdomain. If ``prefix`` is true, the name is a generateName prefix and is
+    not checked.
+    """
     return () if prefix else _check_dns1123_subdomain(name)
 
 

@@ -54,8 +54,8 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""For each binary suffix, the most digits that a quantity can have and still be printed as written instead of
-in canonical form.
+"""Maps each binary suffix to a number of digits. A quantity with more digits is always printed in canonical
+form, not as the user wrote it.
 """
 
 
@@ -91,7 +91,9 @@ def canonicalize_quantity(text: str) -> str:
 
 
 def _is_serialized_as_written(text: str) -> bool:
-    """Returns whether upstream keeps the quantity as written, including its sign and leading zeros."""
+    """Returns whether Kubernetes serializes this quantity exactly as it was written, instead of converting it
+    to canonical form.
+    """
     _, whole, fraction, suffix = cast("re.Match[str]", _QUANTITY_PARTS_RE.fullmatch(text)).groups(default="")
     digits = (whole.lstrip("0") or "0") + fraction
     if suffix in _BINARY:

@@ -33,8 +33,8 @@ limit too late, after expanding repetitions.
 _REPEAT_COUNT_RE: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED_GROUP_MESSAGE: Final = "missing closing )"
 _MAX_OPTIONAL_REPETITIONS: Final = 2_000
-"""The limit on optional repetitions, where `?` counts as 1 and `{0,9}` as 9. Patterns above it are rewritten,
-because RE2 would compile them in quadratic time.
+"""A pattern with more optional repetitions than this is rewritten, because RE2 would take quadratic time to
+compile it. `?` counts as 1 repetition, and `{0,9}` as 9.
 """
 _OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
@@ -131,8 +131,8 @@ def _compile_char_class(pattern: str) -> Any:
 def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
     """Raises RegexpError if the pattern has invalid syntax.
 
-    An unclosed parenthesis is added on purpose. It makes RE2 stop after parsing, before the expensive
-    compilation.
+    To skip RE2's expensive compilation, the pattern is given an extra opening parenthesis. RE2 then parses
+    the whole pattern, but fails before compiling it.
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
@@ -156,7 +156,9 @@ _LIVE_REGEXP_CACHE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionar
 
 @memoize(512, 512 * _MEMORY_LIMITS[0] + (1 << 20), lambda compiled: compiled.max_bytes)
 def compile_regexp(text: str) -> Regexp:
-    """Compiles a pattern, reusing the result as long as it is referenced anywhere. Raises RegexpError."""
+    """Compiles a pattern. A compiled pattern that is still in use is returned without compiling it again.
+    Raises RegexpError.
+    """
     found = _LIVE_REGEXP_CACHE.get(text)
     if found is None:
         found = _LIVE_REGEXP_CACHE[text] = _compile(text)

@@ -17,8 +17,8 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-"""In a pattern with a Unicode class, the limit on distinct character classes and non-ASCII characters. Each
-of them costs a scan of all code points.
+r"""The maximum number of distinct character classes and non-ASCII characters in a regex that uses a Unicode
+class such as ``\pL``. Each one requires a scan of all code points.
 """
 _MAX_REWRITTEN_PATTERN_LENGTH: Final = 2 << 20
 
@@ -39,8 +39,8 @@ _TOKEN: Final = re.compile(
 _UNICODE_CLASS_OR_ESCAPE_RE: Final = re.compile(rf"(?P<named>{_UNICODE_CLASS_PATTERN})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches regex tokens that may match some non-ASCII characters but not others, such as a Unicode class. Case
-folding is handled by ``_FOLD_TO_ASCII``.
+"""Finds regex tokens that can tell non-ASCII characters apart, such as a Unicode class. Case-insensitive
+matching is handled separately, with ``_FOLD_TO_ASCII``.
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 
@@ -69,8 +69,8 @@ class PatternTooLargeError(Exception):
 
 
 class UnicodeClassPartition:
-    """Partitions Unicode into groups that belong to the same classes. Each group is represented by its first
-    character.
+    """Groups together the Unicode characters that belong to exactly the same regex character classes. Each
+    group is represented by its first character.
     """
 
     def __init__(self, classes: Sequence[_Bounds]) -> None:
@@ -96,8 +96,8 @@ class UnicodeClassPartition:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
     def format_character_class(self, bounds: _Bounds) -> str:
-        """Returns a regex character class for the code point ranges ``bounds``. Characters that the pattern
-        treats alike are represented by just one of them.
+        """Returns a regex character class for the code point ranges ``bounds``. To keep it small, the class
+        lists only one character from each group that the pattern treats alike.
         """
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))
@@ -124,8 +124,9 @@ def tokenize_pattern(pattern: str) -> Iterator[tuple[str, str]]:
 
 
 def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str, UnicodeClassPartition]:
-    """Rewrites the pattern to use a smaller alphabet. Raises PatternTooLargeError. Errors from ``compile_class`` are
-    passed on.
+    """Shrinks a pattern's Unicode classes by keeping one character from each group of characters that the
+    pattern treats alike. Returns the new pattern and the groups. Raises PatternTooLargeError, or any error
+    from ``compile_class``.
     """
     counts = Counter(
         key

@@ -17,8 +17,8 @@ _MAX_DEPTH: Final = 1000
 
 
 class _RepetitionInstruction(NamedTuple):
-    """The instruction that starts a repetition. ``most`` is -1 if unbounded, and ``end`` is the jump offset
-    past the loop.
+    """The instruction that starts a repetition such as ``x{least,most}``. ``most`` is -1 if there is no upper
+    limit. ``end`` is the offset to jump by in order to leave the loop.
     """
 
     least: int
@@ -28,17 +28,18 @@ class _RepetitionInstruction(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The number of values that this loop's counter can take. The counters of nested loops are stored as
-        the digits of one integer.
+        """The number of values that this loop's iteration counter can take. The counters of nested loops are
+        packed into one mixed-radix integer.
         """
         return max(self.least, self.most, 1) + 1
 
 
 Program = list[str | int | tuple[int, int] | _RepetitionInstruction | None]
-"""The instructions of a compiled pattern. The type of an instruction determines its meaning:
-- str: match a token, written as FLAGS:TOKEN.
+"""The instructions of a compiled pattern. An instruction's Python type determines what it does.
+
+- str: match one piece of the pattern, written as ``FLAGS:TOKEN``.
 - int: jump by this offset.
-- pair: try both offsets, preferring the first.
+- tuple: try both jump offsets, preferring the first.
 - None: push a counter for the loop that follows.
 """
 
@@ -143,7 +144,9 @@ def _find_first_match_span(
 
 
 def _possible_next_instructions(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
-    """Returns the (jump offset, counters) pairs that can follow an instruction, in order of preference."""
+    """Returns where execution can continue after the instruction at ``here``, in order of preference. Each
+    result is (relative jump, new loop counters).
+    """
     step: Any = program[here]
     if step is None:
         loop: Any = program[here + 1]

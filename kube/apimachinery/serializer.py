@@ -78,8 +78,8 @@ _DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
 )
 """Maps each type to its decoder, which is created on first use.
 
-Creation takes a lock, because another thread could segfault on the incomplete type information that msgspec
-is still building.
+Decoders are created under a lock. Otherwise, another thread could read type information that msgspec is still
+building, and segfault.
 """
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
@@ -93,8 +93,8 @@ encode_into: Final = _ENCODER.encode_into
 def ensure_decoder(kind: type[T]) -> type[T]:
     """Creates the type's msgspec decoder under a lock, and returns the type.
 
-    Decoder creation is not thread-safe, so call this before using msgspec on a type that contains API types
-    or is shared between threads.
+    msgspec's own decoder creation is not thread-safe. Call this first for any type that threads share, which
+    includes every type that contains API types.
     """
     _DECODERS[kind]
     return kind
@@ -173,8 +173,8 @@ def _normalized_body_decoder(kind: type) -> msgspec.json.Decoder[Any]:
 def decode_json_tree(
     data: bytes, mode: str = IGNORE, *, encoded: bool = False, verbatim: bool = False
 ) -> DecodeResult[JsonTree]:
-    """Decodes a body into a tree (see `jsontext.parse_json`) and, unless the mode is Ignore, reports its
-    duplicate fields.
+    """Decodes JSON into plain dicts and lists (see `jsontext.parse_json`). Also reports duplicate fields,
+    unless the field validation ``mode`` is Ignore.
 
     Raises DecodeError.
     """

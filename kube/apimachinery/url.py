@@ -201,8 +201,11 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescape_host(text: str, in_zone: bool = False) -> str:
-    """Decodes the percent escapes in a host. Raises UrlError for an escaped ASCII character other than `%`.
-    In an IPv6 zone (``in_zone``), spaces and valid host characters may be escaped too.
+    """Decodes the percent escapes in a URL's host. Raises UrlError if an ASCII character other than `%` is
+    escaped.
+
+    Set ``in_zone`` for the zone of an IPv6 address, where spaces and valid host characters may be escaped
+    too.
     """
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]

@@ -17,8 +17,10 @@ _DISCOVERY: Final = RULES["system:discovery"][0].non_resource_urls
 
 
 def rbac_rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
-    """Yields the RBAC rule needed for a non-resource URL. Yields nothing for a GET of a public path, for
-    `/testbench/` paths, and for paths that no rule can match exactly.
+    """Yields the RBAC rule needed to access a non-resource URL.
+
+    Yields nothing for a GET that every user may send, for `/testbench/` paths, and for paths that are not
+    ASCII or end in `*`.
     """
     is_public = any(path == each or (each[-1] == "*" and path.startswith(each[:-1])) for each in _DISCOVERY)
     is_real = path.isascii() and not path.endswith("*") and not path.startswith("/testbench/")
@@ -33,7 +35,7 @@ def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRul
             yield build_policy_rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
             # To write a role, a user needs either the `escalate` verb or every permission that the role
-            # grants. Use the role's permissions, because `escalate` allows far more.
+            # grants. Yield the role's own rules, because `escalate` would grant far more.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _build_rule_for_resource_name(

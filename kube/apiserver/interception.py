@@ -142,13 +142,13 @@ class ApiRequestInterceptor:
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self.deadline: RequestDeadline | None = None
-        """The timeout for HTTP write requests, or None before the first request. It is kept here so that
-        ``kube shake`` can suspend it.
+        """The timeout for HTTP write requests, stored here so that ``kube shake`` can suspend it. It is None
+        until the first request arrives.
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        """An HTTP filter that drops the connection when a test injects that fault. It also logs the requests
-        that never reach the backend.
+        """An HTTP filter that drops the client's connection if a test has asked for that. It also logs
+        requests that are answered before they reach the API backend.
         """
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
@@ -193,8 +193,8 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """Wraps a Backend to log requests and inject faults. ``is_outside`` is false if the in-process callers
-    are built-in components rather than the user's ``Cluster.client``.
+    """Wraps a Backend to log requests and inject faults. Pass ``is_outside=False`` for a backend that the
+    cluster's built-in components call, rather than the user.
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:

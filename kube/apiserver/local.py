@@ -90,7 +90,7 @@ class LocalTransport:
 
 
 class _LocalWatch:
-    """Relays stored events to a sink in their decoded form, which all watchers share."""
+    """Relays watch events from storage to an in-process receiver. All receivers share the same decoded objects."""
 
     __slots__ = ("_handle", "_over", "_sink", "_watches")
 

@@ -56,7 +56,9 @@ class LoopbackBackend:
     """
 
     def __init__(self, *, intercepts_http: bool = False) -> None:
-        """``intercepts_http`` enables the request log and fault injection for HTTP requests, at about 12 µs each."""
+        """If ``intercepts_http`` is true, the request log and fault injection also cover HTTP requests. This
+        costs about 12 µs per request.
+        """
         self.intercepts_http = intercepts_http
         self.instance: ApiServerInstance | None = None
         self.interceptor = ApiRequestInterceptor()
@@ -69,7 +71,9 @@ class LoopbackBackend:
         self.port = instance.port
 
     async def serve_on_additional_network(self, entrance: NetworkListener) -> None:
-        """Also serves clients in another network, including after restarts. Raises StoreError."""
+        """Makes the API server also listen in a separate network, such as that of the nodes. This stays in
+        effect when the server restarts. Raises StoreError.
+        """
         self.entrance = entrance
         if self.instance is not None:
             await self.instance.serve_on_network(entrance)

@@ -1,4 +1,6 @@
-"""Diagnoses a blocked startup by tracking which component requests have failed or are still pending."""
+"""Explains why cluster startup is stuck, by tracking which API requests of its components have failed or are
+still pending.
+"""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, TypeVar
@@ -27,9 +29,9 @@ def is_store_outage(error: Exception) -> bool:
 
 
 class FailureTrackingBackend:
-    """A Backend wrapper that remembers each request's latest failure until the request succeeds.
+    """A Backend wrapper that remembers each request's latest failure until a retry succeeds.
 
-    The ``unanswered`` callback lists the webhook calls that are overdue.
+    The ``unanswered`` callback lists the webhook calls whose response is overdue.
     """
 
     def __init__(self, backend: Backend, unanswered: Callable[[], Sequence[str]]) -> None:
@@ -37,7 +39,9 @@ class FailureTrackingBackend:
         self._unanswered = unanswered
         self._open: dict[object, Request] = {}
         self._failed: dict[str, tuple[Request, str, bool]] = {}
-        """Maps a request's description to (request, error message, whether it was a store outage)."""
+        """The failed requests, keyed by "verb resource name". Each value is (request, error message, whether
+        the store was unavailable).
+        """
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
         return await self._track_request(request, self.backend.call(request, user, warnings, manager))
@@ -65,7 +69,8 @@ class FailureTrackingBackend:
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
         """Returns {request description: reason} for the requests that failed or are blocked by a webhook.
 
-        `concerns` filters the requests. Set `outages` to include failures caused by a store outage.
+        Only requests for which `concerns(request)` is true are included. Failures caused by a store outage
+        are included only if `outages` is true.
         """
         found = {}
         if webhooks := self._unanswered():

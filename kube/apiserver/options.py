@@ -28,8 +28,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     port: int = 0
     """0 picks a free port."""
     entrance: NetworkListener | None = None
-    """The server's listener in a separate network, if any. The `kubernetes` Service then points to it instead
-    of to ``host`` and ``port``.
+    """An optional listener in a separate network, such as that of the nodes. If it is set, the `kubernetes`
+    Service points to it instead of to ``host`` and ``port``.
     """
     tokens: Mapping[str, UserInfo] = field(default_factory=dict)
     """Static bearer tokens and their users."""
@@ -57,8 +57,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """A function that returns the images of a pod for which a simulated node runs nothing. It is used to warn
-    about Helm tests that would pass without running.
+    """A function that returns those of a pod's images that have neither a simulated behaviour nor a local
+    program. It is used to warn about Helm tests that would pass without running anything.
     """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""

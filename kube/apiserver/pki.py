@@ -51,8 +51,8 @@ _UNLIMITED_VALIDITY: Final = (
     datetime(1970, 1, 1, tzinfo=UTC),
     datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC),
 )
-"""The CA never expires (RFC 5280, 4.1.2.5), because there is no way to replace the copies of its certificate
-in kubeconfigs, pods and nodes.
+"""The validity period of the CA, which never expires (RFC 5280, 4.1.2.5). Renewing the CA is not possible,
+because kubeconfigs, pods and nodes hold copies of its certificate.
 """
 _RENEWAL_LIFETIME_FRACTION: Final = 0.8
 """The fraction of a certificate's lifetime after which it is renewed."""
@@ -61,8 +61,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _CSR_BACKDATE: Final = timedelta(minutes=5)
 _SHORT_LIFETIME_THRESHOLD: Final = timedelta(hours=8)
-"""As in upstream, a certificate that lives at least this long expires ``_CSR_BACKDATE`` earlier, to make up
-for its backdated start.
+"""Signed certificates are backdated. As upstream, if the requested lifetime is at least this long, the expiry
+moves earlier by the same amount, so that backdating does not extend the lifetime.
 """
 
 _KEY_USAGE_FLAGS: Final = (
@@ -284,8 +284,8 @@ def _sign_certificate(
 ) -> x509.Certificate:
     """Sets the certificate's validity period and signs it.
 
-    If a test has frozen the time, `cryptography` may accept only that test's ``datetime`` subclass. So this
-    function tries ``datetime`` and each subclass.
+    Tools that freeze time in tests replace ``datetime`` with a subclass, and `cryptography` may then accept
+    only that subclass. This function therefore tries ``datetime`` and each of its subclasses.
     """
     deterministic = True if HAS_DETERMINISTIC_ECDSA and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())

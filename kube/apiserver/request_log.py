@@ -14,8 +14,8 @@ IN_PROCESS_AGENT: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
 _MULTIPLE_NAMESPACES: Final = ""
 _STREAMING_SUBRESOURCES: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""These subresources need both `get` (for WebSocket) and `create` (for SPDY, and since Kubernetes 1.35 also
-for WebSocket).
+"""The subresources that need both `get` and `create` permission. WebSocket clients need `get`, and SPDY
+clients need `create`. Since Kubernetes 1.35, WebSocket clients need `create` too.
 """
 
 
@@ -140,9 +140,10 @@ class RequestLog:
         return [each for each in self.select(user=user, agent=agent) if each.is_write]
 
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:
-        """Returns YAML for the minimal roles that allow all requests of this user and agent, even those no
-        longer in the log. Permissions used in only one namespace go into a Role, and the rest into a
-        ClusterRole.
+        """Returns YAML for the minimal RBAC roles that allow every request made by this user and user agent.
+
+        Requests that have since been dropped from the log count too. Permissions used in only one namespace
+        go into a Role, and the rest into a ClusterRole.
 
         Requests from ``Cluster.client`` count only if no other client matches. Raises ValueError if no
         request matches.

@@ -11,8 +11,8 @@ from kube.base.process_metrics import add_build_info, add_process_metrics
 def add_server_metrics(
     metrics: Metrics, services: Storage, counts: Callable[[], Iterable[tuple[tuple[str, str], int]]]
 ) -> None:
-    """Registers the metrics. ``services`` stores the APIServices, and ``counts`` returns object counts by
-    group and resource.
+    """Registers the API server's metrics. ``services`` is the storage for APIServices, and ``counts`` is a
+    function that returns object counts by group and resource.
     """
 
     def read_unavailable_services() -> Reading:

@@ -58,7 +58,9 @@ _HTTP_ONLY_HOOKS: Final = frozenset(
         PostStartHook.LEGACY_TRACKING,
     }
 )
-"""These hooks create objects that only HTTP clients need."""
+"""The post-start hooks that are skipped if the server does not listen on a port. Only HTTP clients need the
+objects that they create.
+"""
 
 _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
     PostStartHook.NAMESPACES: (
@@ -76,8 +78,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps a hook to the upstream hooks whose work it also does. Their names get health checks too, because
-monitoring tools expect them.
+"""Maps a post-start hook to the other kube-apiserver hooks that it replaces. Each of those names also gets a
+health check, because monitoring tools expect it.
 """
 
 
@@ -91,8 +93,8 @@ class StartHooks:
         *,
         listens: bool,
     ) -> None:
-        """`unanswered` returns the webhook requests whose response is overdue. If `listens` is false, the
-        hooks that only HTTP clients need are skipped.
+        """The `unanswered` callback lists the webhook requests whose response is overdue. `listens` says
+        whether the server serves HTTP. If it does not, the hooks that only HTTP clients need are skipped.
         """
         self.obstacle = ""
         """The most recent hook error, prefixed with the hook's name."""
@@ -139,8 +141,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` until it succeeds (True) or has failed ``refusals`` times (False). Failures during
-        a store outage don't count.
+        """Retries ``work`` until it succeeds, and returns True. Gives up and returns False after ``refusals``
+        failures, not counting failures during a store outage.
         """
         attempt = 0
         while True:
@@ -159,7 +161,7 @@ class StartHooks:
     @asynccontextmanager
     async def _timeout_on_hung_webhook(self, name: PostStartHook) -> AsyncIterator[None]:
         """Interrupts the ``with`` block if a webhook stops responding. A fixed timeout would not work,
-        because a hook can take long on a large store.
+        because the post-start hook in the block can take a long time on a large store.
         """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle

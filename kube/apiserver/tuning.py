@@ -19,7 +19,9 @@ class Tuning(Struct, frozen=True, kw_only=True):
     read and write limits instead.
     """
     max_mutating_requests_inflight: int = 200
-    """The limit on concurrent write requests, which works like ``max_requests_inflight``."""
+    """The limit on concurrent write requests, or 0 for no limit. API Priority and Fairness uses the sum of
+    the read and write limits instead.
+    """
     request_timeout: float | None = None
     """The timeout of a request, in seconds. Defaults to one minute."""
     min_request_timeout: float | None = None

@@ -33,7 +33,9 @@ SCAN_QUEUE_KEY: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
 SCAN_INTERVAL: Final = 10.0
 _NEW_POD_GRACE_SECONDS: Final = 2.0
-"""If all unschedulable pods are younger than this, more are likely to follow, so scale-up waits for the next scan."""
+"""Scale-up waits for the next scan if all unschedulable pods are younger than this, because more pods are
+likely to follow.
+"""
 _SCALE_DOWN_UNREADY_SECONDS: Final = 1200.0
 _DELAY_AFTER_FAILURE: Final = 180.0
 _MAX_DELETIONS: Final = 10
@@ -119,7 +121,7 @@ class ClusterAutoscaler:
         return Result(SCAN_INTERVAL if self._is_scanning else None)
 
     async def _run_autoscaling_pass(self) -> bool:
-        """Returns whether pods are waiting for a node."""
+        """Scales the node groups up and down once. Returns whether pods are waiting for a node."""
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
             if self._environment.monotonic() - each.since > MAX_NODE_PROVISION_SECONDS:

@@ -16,13 +16,13 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""A sleep that lets the event loop handle pending socket events before closing. Otherwise asyncio reports an
-error if a client connects just then.
+"""How long to sleep before closing the listeners, so that the event loop handles pending socket events.
+Otherwise asyncio reports an error if a client connects at that moment.
 """
 
 PLAIN_CONNECT_ITERATIONS: Final = 4
-"""The number of event loop iterations needed to set up an accepted non-TLS connection. If the setup is
-cancelled sooner, uvloop never calls the protocol's ``connection_lost``.
+"""How many event loop iterations it takes to set up an accepted non-TLS connection. Shutdown waits this long,
+because uvloop never calls ``connection_lost`` if the setup is cancelled earlier.
 """
 
 WARNING_INTERVAL_SECONDS: Final = 10.0
@@ -66,8 +66,8 @@ class ConnectionAcceptor:
         handshake_timeout: float = 10.0,
         shutdown_timeout: float = 0.5,
     ) -> None:
-        """``make`` creates the protocol of each connection. The protocol is connected after the TLS
-        handshake.
+        """The ``make`` callback creates the asyncio protocol for each connection. With TLS, the protocol gets
+        its connection after the handshake.
 
         ``handshake_timeout`` and ``shutdown_timeout`` limit the TLS handshake and the TLS shutdown, in
         seconds.
@@ -123,9 +123,7 @@ class ConnectionAcceptor:
         self._accepting.start(self._accept_connections(listener), name="accept")
 
     async def aclose(self) -> None:
-        """Stops accepting connections. After this returns, no more protocols are connected to a transport.
-        Idempotent.
-        """
+        """Stops accepting connections. After this returns, no protocol gets a new connection. Idempotent."""
         if not self._listeners:
             return
         await asyncio.sleep(ONE_ITERATION_SECONDS)

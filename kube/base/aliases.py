@@ -97,8 +97,8 @@ class AliasFinder:
 
 
 def build_moved_module_getattr(package: str) -> Callable[[str], Any]:
-    """Returns a ``__getattr__`` for a package whose name used to belong to a module. It forwards unknown
-    attributes to that renamed module.
+    """Returns a module-level ``__getattr__`` that keeps old imports working after a package has taken over a
+    module's name. It looks up unknown attributes in that module, under the module's new name.
     """
 
     def get_attribute(name: str) -> Any:

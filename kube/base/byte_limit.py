@@ -8,8 +8,8 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""Items added to a queue of at most this length are not measured. This saves time for fast readers, and
-allows initial watch events of any size.
+"""The byte limit is not checked while a queue holds at most this many items. This saves time for fast
+readers, and lets a watch's initial events have any size.
 """
 
 

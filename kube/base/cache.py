@@ -20,15 +20,15 @@ Values = TypeVarTuple("Values")
 
 MAX_BYTES: Final = 1 << 20
 _MAX_ENTRY_SIZE_DIVISOR: Final = 64
-"""A single result may use at most 1/N of the cache's byte limit. Larger results are not cached."""
+"""A result is not cached if it is larger than the cache's byte limit divided by this number."""
 _MAX_RECENT_CALLS: Final = 4
 
 _ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
 
 
 def _get_serialized_field_names(part: object) -> object:
-    """Returns a Struct class's field names, for estimating a cache entry's size. A CRD's field names can be
-    arbitrarily long.
+    """Returns a Struct class's field names, so that they count towards a cache entry's estimated size. They
+    matter because a CRD's field names can be arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 

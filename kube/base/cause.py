@@ -16,7 +16,7 @@ class Cause(Struct, frozen=True, gc=False):
     """
 
     id: str
-    """The identifier of the cause, which is unique within a cluster."""
+    """An identifier that is unique within a cluster."""
     name: str
     """A short description of what happened."""
     parent: "Cause | None" = None
@@ -89,9 +89,10 @@ class Tracer(Protocol):
         headers: Mapping[str, str] = ...,
         trusted: bool = ...,
     ) -> AbstractContextManager[Attributes]:
-        """Records a span for an external request, which may start a new trace.
+        """Records a tracing span for an external request.
 
-        If the client is ``trusted``, the request's ``headers`` may continue an existing trace.
+        If the client is ``trusted``, the span may join the trace given in ``headers``. Otherwise it may start
+        a new trace.
         """
 
     def to_headers(self, cause: "Cause | None") -> Mapping[str, str]:
@@ -100,7 +101,7 @@ class Tracer(Protocol):
         """
 
     def cause_from_headers(self, headers: Mapping[str, str]) -> "Cause | None":
-        """Returns the cause that is described by trace propagation headers."""
+        """Returns a ``Cause`` that continues the trace described by these trace propagation headers."""
 
 
 class CauseFactory:

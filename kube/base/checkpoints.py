@@ -23,19 +23,24 @@ or informers.
 """
 
 DEFAULT_COST_MICROSECONDS: Final = 32
-"""The default cost of a unit of work, in microseconds. It is about the time of the cheapest API call."""
+"""The microseconds that ``checkpoint`` assumes for the caller's next work by default. This is about the time
+of the cheapest API call.
+"""
 _SHORT_QUEUE_LENGTH: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
-"""The queue that the current task most recently passed to `checkpoint`."""
+"""The kind of work that the current task is doing. It is the last ``queue`` argument that the task passed to
+`checkpoint`.
+"""
 
 
 async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
-    """Yields to other tasks if ``queue`` has used up its time slice for this event loop iteration.
+    """Yields to other tasks if this kind of work has used up its time slice for the current event loop
+    iteration.
 
-    - ``cost``: the estimated microseconds of the caller's next work. It counts against the slice, so that
-      slices also end in simulated time.
-    - ``queue``: the kind of work. Defaults to the task's previous value.
+    - ``cost``: the estimated microseconds of the work that the caller does next. It is charged to the slice,
+      because a simulated clock does not advance during work.
+    - ``queue``: the kind of work. Defaults to the value that this task passed last.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -47,10 +52,10 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
 
 
 async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
-    """Yields ``items`` in batches, with a checkpoint between batches. Use it when a checkpoint per item would
-    be too expensive.
+    """Yields ``items`` in batches, and lets other tasks run between batches. Use it when calling
+    ``checkpoint`` for each item would be too slow.
 
-    ``cost`` is the cost per item, in microseconds.
+    ``cost`` is the estimated time per item, in microseconds.
     """
     size = items_per_time_slice(4 * cost)
     for start in range(0, len(items), size):
@@ -60,24 +65,24 @@ async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> Asyn
 
 
 class _EventLoopTimeSlice:
-    """The time slice and the waiting tasks of one queue."""
+    """The share of an event loop iteration that one kind of work may use, and the tasks that wait for that share."""
 
     __slots__ = ("end", "entered", "holder", "spent", "waiting")
 
     def __init__(self) -> None:
         self.entered = 0
-        """The number of checkpoints passed in this loop iteration."""
+        """How many times tasks have been allowed to continue past a checkpoint in this event loop iteration."""
         self.spent = 0
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The most recently woken task, which may skip the line for the rest of this time slice. None if many
-        tasks are waiting.
+        """The most recently woken task. For the rest of this time slice, it may keep running even though
+        other tasks are waiting. None if many tasks are waiting.
         """
 
     def renew(self) -> None:
-        """Starts a new time slice and wakes waiting tasks. It wakes more than will probably fit, and the
-        extra ones keep their place in line.
+        """Starts a new time slice and wakes waiting tasks. More tasks are woken than will probably fit into
+        the slice; those that don't fit keep their place in the queue.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
             if not woken.done():
@@ -90,13 +95,13 @@ class CheckpointScheduler:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        # Use an asyncio loop's own time, because it may be virtual. With uvloop, use perf_counter, because
-        # uvloop's time does not advance during an iteration.
+        # On a standard asyncio loop, use the loop's clock, because it may run on virtual time. On uvloop, use
+        # perf_counter, because uvloop's clock stands still during a loop iteration.
         self.stopwatch: Callable[[], float] = (
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The current time slice of each kind of work."""
+        """The share of the current event loop iteration that each kind of work (requests, controllers, ...) may use."""
         self._context = Context()
 
     def may_continue_without_yielding(self, cost: int, queue: Queue) -> bool:
@@ -113,8 +118,8 @@ class CheckpointScheduler:
         return self._try_charge_time_slice(found, cost)
 
     async def wait_for_time_slice(self, cost: int, queue: Queue) -> None:
-        """Waits in line until the queue's time slice has room. Call this after `may_continue_without_yielding` has
-        returned False.
+        """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
+        Call this after `may_continue_without_yielding` has returned False.
         """
         found, place = self._slices[queue], object()
         try:

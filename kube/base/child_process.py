@@ -25,8 +25,8 @@ class _UvloopPipe:
         return self._number
 
     def close(self) -> None:
-        """Called by uvloop, which should already have closed the descriptor. Raises RuntimeError if it has
-        not.
+        """Closes nothing, because uvloop closes the file descriptor itself before it calls this method.
+        Raises RuntimeError if the descriptor is still open.
         """
         with suppress(OSError):
             if os.path.samestat(os.fstat(self._number), self._status):
@@ -81,7 +81,7 @@ class Process:
         )
 
     def _wrap_pipe(self, pipe: IO[bytes]) -> IO[bytes]:
-        """Wraps the pipe if necessary, so that the loop closes it exactly once."""
+        """Wraps the pipe if the event loop is uvloop, which would otherwise close the pipe twice."""
         return cast("IO[bytes]", _UvloopPipe(pipe)) if _is_uvloop(self._loop) else pipe
 
     async def _connect_reader(self, pipe: IO[bytes] | None) -> asyncio.StreamReader | None:
@@ -133,7 +133,7 @@ async def start_process(*command: str, **options: Any) -> Process:
         await process.wait()
         for pipe in (running.stdin, running.stdout, running.stderr):
             if pipe is not None:
-                pipe.close()  # close it directly, since no stream may own it yet
+                pipe.close()  # the pipe may not have an asyncio stream yet that would close it
         raise
     return process
 

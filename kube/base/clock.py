@@ -161,7 +161,9 @@ class AdvanceableClock:
                     alarm.handle = loop.call_later(alarm.deadline - now, alarm.fire)
 
     def seconds_until_next_timer(self) -> float:
-        """Return the seconds until the next timer, or infinity if no timer is set. Call it within `suspend_timers`."""
+        """Returns the seconds until the next timer, or infinity if no timer is set. Call it only inside a
+        `suspend_timers()` block.
+        """
         heap = self._heap
         while heap and heap[0][2] not in self._pending:
             heapq.heappop(heap)
@@ -229,8 +231,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # `loop.time` is faster to read than these clocks. It misses the jumps that tests make, which
-            # `record_jump` adds.
+            # For these two clock types, read the faster `loop.time` instead. It does not include the clock
+            # jumps that tests make, so the `record_jump` method adds those.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()
@@ -245,8 +247,8 @@ class StallTolerantClock:
             self._add_elapsed_time_without_stalls()
 
     def record_jump(self, seconds: float) -> None:
-        """Adds a jump of an `AdvanceableClock` to the counted time, so that the jump is not treated as a
-        stall.
+        """Advances this clock by ``seconds`` when an `AdvanceableClock` jumps forward. Otherwise the jump
+        would look like a stall of the process, and would not be counted.
         """
         self._counted += seconds
 
@@ -256,7 +258,7 @@ class StallTolerantClock:
 
     @property
     def stalled_seconds(self) -> float:
-        """The total stall time that was not counted, in seconds."""
+        """The total seconds of event loop stalls that this clock has left out of its monotonic time."""
         return self._lost
 
     def monotonic(self) -> float:
@@ -308,8 +310,8 @@ def get_non_jumping_clock(clock: Clock) -> Clock:
 
 
 def get_timer_scheduler(clock: Clock) -> TimerSource:
-    """Returns the object that schedules a clock's timers. That is the running loop, except for clocks that
-    can jump.
+    """Returns the object that schedules a clock's timers: the underlying ``AdvanceableClock`` if there is
+    one, and otherwise the running event loop.
     """
     source = get_underlying_clock(clock)
     return source if isinstance(source, AdvanceableClock) else asyncio.get_running_loop()

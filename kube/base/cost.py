@@ -13,13 +13,13 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 SLICE: Final = 4_000
-"""The length of a time slice in microseconds. Each kind of work gets one slice per event loop iteration."""
+"""The microseconds that each kind of work may use in one event loop iteration."""
 COST_UNITS_PER_MICROSECOND: Final = 10
-"""The number of cost units per microsecond."""
+"""The conversion factor from microseconds of CPU time to the units in which work is estimated."""
 LOOP_BUDGET: Final = SLICE * COST_UNITS_PER_MICROSECOND
-"""The maximum number of units that a computation may spend on the event loop."""
+"""How much work a computation may do on the event loop, in cost units. This equals one time slice."""
 UNLIMITED_BUDGET: Final = 2**62
-"""An effectively unlimited budget, used while no computation is being metered."""
+"""The CPU budget that applies while no computation is being limited. It is too large to ever run out."""
 
 
 class TooSlowForLoopError(Exception):
@@ -42,8 +42,8 @@ class EventLoopWorkBudget:
 _LOADED: Final[set[str]] = set()
 
 ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
-"""The current task's work budget. It is None before the first `offload` call and in worker
-threads.
+"""The budget that limits how long the current task may compute on the event loop. It is None in worker
+threads and before the task first calls ``offload``.
 """
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
@@ -53,7 +53,9 @@ later computations go straight to a thread.
 
 
 def items_per_time_slice(cost: float) -> int:
-    """The number of items that fit into a slice, if each takes ``cost`` microseconds."""
+    """Returns how many items can be processed in one time slice of the event loop, if each takes ``cost``
+    microseconds.
+    """
     return max(1, int(SLICE / cost))
 
 
@@ -76,8 +78,11 @@ def charge_loop_work_budget(units: int) -> None:
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module from a computation run by ``offload``. If the module is not loaded yet, raises
-    TooSlowForLoopError to move the computation to a thread.
+    """Imports a large module without blocking the event loop. Call this from a function that ``offload``
+    runs.
+
+    On the event loop, a first import raises TooSlowForLoopError, which makes ``offload`` rerun the function
+    in a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

@@ -8,7 +8,8 @@ def build_pip_install_command(*packages: str) -> str:
     """Returns a pip command that installs the packages for this interpreter, or a uv command if pip is
     missing.
 
-    It does not use ``PROJECT[extra]``, which works only if this project is on a package index.
+    The command names the packages directly, because installing an extra of this project works only if the
+    project is on a package index.
     """
     python = f'"{sys.executable}"' if " " in sys.executable else sys.executable
     program = f"{python} -m pip install" if find_spec("pip") else f"uv pip install --python {python}"

@@ -23,8 +23,8 @@ _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResortLogHandler(logging.Handler):
-    """A fallback for applications that have not configured logging. It prints records about user code and
-    drops all others.
+    """A fallback for applications that have not configured logging. It prints the log records that come from
+    user code, such as custom controllers, and drops all others.
     """
 
     def emit(self, record: logging.LogRecord) -> None:

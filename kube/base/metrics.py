@@ -106,7 +106,7 @@ class Histogram:
         self.total += total
 
     def flush(self) -> None:
-        """Moves the values buffered in ``recent`` into the buckets."""
+        """Counts the buffered observations in the histogram's buckets, and empties the buffer."""
         self.observe_all(self.recent)
         self.recent.clear()
 
@@ -259,8 +259,8 @@ class Metrics:
             drop()
 
     def on_series_removed(self, name: str, drop: Callable[[], None]) -> None:
-        """Registers a callback that runs whenever ``remove_series`` is called, so that its owner can forget
-        cached series. Replaces an earlier callback with the same name.
+        """Registers the callback ``drop`` to run whenever ``remove_series`` is called, so that the caller can
+        discard its cached series. It replaces an earlier callback with the same name.
         """
         self._forgetters[name] = drop
 

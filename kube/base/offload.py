@@ -26,8 +26,8 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
-"""An API request does not yield to other tasks after a computation this cheap. API Priority and Fairness
-already limits the requests per event loop iteration.
+"""After a computation that costs at most this much, an API request continues without yielding to other tasks.
+That is safe, because API Priority and Fairness already limits the requests per event loop iteration.
 """
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would

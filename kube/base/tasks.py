@@ -1,4 +1,4 @@
-"""Tasks with an owner that names them, handles their exceptions and cancels them."""
+"""Manages asyncio tasks. Each task has an owner, which names it, handles its exceptions and cancels it."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
@@ -86,7 +86,7 @@ class TaskOwner:
 
     def _on_task_done(self, task: asyncio.Task[Any]) -> None:
         if task not in self._tasks:
-            return  # `aclose` has called this already
+            return  # `aclose` has already handled this task
         del self._tasks[task]
         if not task.cancelled() and (exception := task.exception()) is not None:
             self._on_error(task, exception)

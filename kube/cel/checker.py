@@ -144,8 +144,8 @@ class Checker:
             if overload.member != member:
                 continue
             if _are_obviously_incompatible(given, overload.arguments):
-                # Advance the type variable counter as if this overload had been tried, because the variables'
-                # numbers appear in error messages.
+                # Skip the overload, but still use up the type variable numbers that trying it would have
+                # used. Those numbers appear in error messages.
                 self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)

@@ -223,7 +223,9 @@ class CostEstimator:
         return variable.size if variable else None
 
     def _size_range_from_schema(self, path: tuple[str, ...]) -> EstimateRange | None:
-        """Returns the size range that the schema allows at ``path``, which is assumed to start at `self`."""
+        """Returns the minimum and maximum size that the schema allows for the field at ``path``. The first
+        element of the path is taken to be CEL's `self`.
+        """
         declared = self._root
         if not path or declared is None:
             return None
@@ -247,8 +249,8 @@ def _child_type(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # A field named after a reserved word has a size limit only under its escaped name: `__namespace__`, not
-    # `namespace`.
+    # If a field's name is a CEL reserved word, only its escaped form (`__namespace__`) gets the schema's size
+    # limit. The plain form (`namespace`) gets none.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -26,7 +26,7 @@ from kube.cel.validators import validate_literals
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILE_COST_PER_CHARACTER: Final = 50
-"""The estimated time to compile one character of source, in tenths of a microsecond (`kube.base.cost`)."""
+"""The estimated time to compile one character of a CEL expression, in units of 0.1 µs (see `kube.base.cost`)."""
 
 
 def _group_by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:

@@ -20,7 +20,9 @@ class EvaluationError(Exception):
 
 
 class CostExceeded(EvaluationError):  # noqa: N818 - upstream calls it a limit, not an error
-    """The evaluation exceeded its cost budget. Unlike other errors, `&&` and `||` never ignore this one."""
+    """The evaluation exceeded its cost budget. CEL's `&&` and `||` can ignore an operand's error, but never
+    this one.
+    """
 
 
 class CompileIssue(NamedTuple):

@@ -57,7 +57,7 @@ def _substring_search_cost(subject: str, wanted: str, _: Any) -> int:
 
 
 def placeholder_implementation(*_: Any) -> Any:
-    """A placeholder implementation for overloads that the planner implements itself."""
+    """A placeholder for functions and operators that the CEL interpreter implements directly, such as `&&`."""
     raise EvaluationError("no such overload")
 
 
@@ -222,8 +222,8 @@ _ARITHMETIC: Final = sorted(
     ),
     key=lambda row: row.id,
 )
-"""The arithmetic overloads, in cel-go's order. The order matters, because the first matching overload
-determines the type of an untyped operand.
+"""The overloads of the arithmetic operators, in cel-go's order. The order matters, because an operand of
+unknown type gets its type from the first overload that matches.
 """
 
 FUNCTIONS: Final = (

@@ -20,7 +20,7 @@ from kube.cel.types import Kind
 
 class SizeEstimator(Protocol):
     def estimate_size(self, node: Node) -> EstimateRange:
-        """Returns the size range of a string, list or map."""
+        """Returns the minimum and maximum size of the string, list or map that the expression evaluates to."""
 
 
 def _estimate_string_to_bytes_cost(sizes: SizeEstimator, text: Node) -> Estimate:

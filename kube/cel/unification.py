@@ -51,7 +51,8 @@ def substitute_type_parameters(
         substitute_type_parameters(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters
     )
     if all(map(_is_identical, replaced, subject.parameters)):
-        return subject  # Nothing changed. Keep the original, which may carry a schema's fields and limits.
+        # Nothing was substituted. A rebuilt type would lose any fields and limits that came from a schema.
+        return subject
     return Type(subject.kind, subject.name, replaced)
 
 

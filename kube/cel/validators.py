@@ -113,7 +113,9 @@ def _validate_format_call(node: Call) -> Iterator[CompileIssue]:
 
 
 def _find_unformattable_argument(node: Node, verb: str) -> Node | None:
-    """Returns the argument or nested element that ``verb`` cannot format, or None."""
+    """Returns the argument, or the element inside it, that the format verb (such as the ``d`` in ``%d``)
+    cannot format. Returns None if there is none.
+    """
     if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED_KINDS_BY_VERB[verb][0]:
         return node
     if verb != "s" or not isinstance(node, ListLiteral | MapLiteral):

@@ -148,7 +148,7 @@ def equal(left: Any, right: Any, seen: ComparedPairsTracker | None = None) -> bo
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
     if _is_list_like(left) and _is_list_like(right):
-        # The left operand decides: a list with x-kubernetes-list-type set or map uses its own `==`.
+        # If the left list has x-kubernetes-list-type set or map, its own `==` does the comparison.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 

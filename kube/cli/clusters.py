@@ -68,11 +68,11 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _lock_name_reservation(self) -> Iterator[None]:
-        """Keeps other processes from testing or reserving the cluster name during the block. Raises
+        """Keeps other processes from checking or reserving the cluster name during the ``with`` block. Raises
         CommandError.
 
-        Testing a name briefly locks it. Without this guard, a starting cluster could mistake that for a name
-        in use.
+        ``is_running`` checks a name by briefly locking it. Without this guard, a cluster that starts at that
+        moment would think the name is taken.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_LOCK_TIMEOUT_SECONDS * 100)):
@@ -112,7 +112,9 @@ class NamedCluster:
         (self.directory / INFO_FILE).unlink(missing_ok=True)
 
     def read_info(self) -> Facts | None:
-        """Returns the recorded info of a cluster that is running or has crashed, and otherwise None."""
+        """Returns the contents of the cluster's info file, or None if there is none. The file exists while
+        the cluster runs, and remains after a crash.
+        """
         try:
             facts: Facts = json.loads((self.directory / INFO_FILE).read_bytes())
         except FileNotFoundError:
@@ -120,7 +122,9 @@ class NamedCluster:
         return facts
 
     def is_running(self, facts: Facts) -> bool:
-        """Returns whether the process that recorded ``facts`` still holds the name's lock."""
+        """Returns whether the cluster process described by ``facts`` still holds the lock on this cluster's
+        directory.
+        """
         with self._lock_name_reservation(), contextlib.closing(OsDisk(self.directory)) as disk:
             try:
                 disk.lock()

@@ -13,7 +13,9 @@ from typing import Final
 GC_THRESHOLDS: Final = (20_000, 125, 100)
 """High thresholds make collections rare, because each one pauses all requests (5 ms for 20,000 young objects)."""
 TRIM_SECONDS: Final = 30.0
-"""The interval between heap trims. A trim takes up to 10 ms to free tens of megabytes, and almost no time otherwise."""
+"""The interval between calls to malloc_trim, which returns free memory to the OS. A call takes up to 10 ms,
+and almost no time if there is little to free.
+"""
 
 
 def find_malloc_trim() -> Callable[[int], int] | None:

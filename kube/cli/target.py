@@ -23,15 +23,17 @@ name_option: Final = click.option(
 
 
 def find_kubeconfig(given: Path | None) -> Path | None:
-    """Returns the kubeconfig path for any kind of cluster, or None to use $KUBECONFIG. Raises CommandError."""
+    """Returns the path of the kubeconfig to use, or None to use $KUBECONFIG. The cluster does not have to be
+    a ``kube up`` cluster. Raises CommandError.
+    """
     return None if given is None and os.environ.get("KUBECONFIG") else find_kube_up_kubeconfig(given, None)
 
 
 def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
     """Returns the kubeconfig path of a ``kube up`` cluster. The file may not exist. Raises CommandError.
 
-    For safety, $KUBECONFIG is used only if it selects a ``kube up`` cluster. Callers must not create or print
-    credentials for production.
+    $KUBECONFIG is used only if it selects a ``kube up`` cluster. This keeps callers from creating or printing
+    credentials for a production cluster.
     """
     if given is not None:
         return given.expanduser()
@@ -67,7 +69,8 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # An unnamed cluster is not in ``kube list``, so recognize it by its context name.
+    # A cluster started without a name is missing from the list above, so recognize it by its kubeconfig
+    # context name.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

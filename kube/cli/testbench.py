@@ -62,7 +62,7 @@ def add(kubeconfig: Path | None, **fields: Any) -> None:
 @kubeconfig_option
 @output_option
 def list_(kubeconfig: Path | None, output: str) -> None:
-    """List the rules and their hit counts."""
+    """List the fault injection rules, and how many requests each has affected."""
     response, first = call_testbench(kubeconfig, "GET", "faults"), ("id", "hits", "action")
     rows = (
         [*(str(rule.pop(key)) for key in first), " ".join(f"{key}={value}" for key, value in rule.items())]

@@ -27,9 +27,10 @@ class CustomResourceTracker:
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
-        """Applies a CRD change, and returns (removed resource, added resource). Either may be None.
+        """Updates the resource table after a CRD change, and returns (removed resource, added resource).
+        Either may be None.
 
-        Only one API version of the kind is returned.
+        If the CRD serves several API versions, only one of them is returned.
         """
         crd = new or old
         assert crd is not None

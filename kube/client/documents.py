@@ -1,7 +1,8 @@
 """Splits YAML and JSON input into documents and converts each to JSON, without any I/O.
 
-Modelled on ``util/yaml`` in k8s.io/apimachinery. kubectl silently drops some documents (a second JSON value
-after ``---``, YAML after ``...``). This module either reads them or rejects the input.
+Modelled on ``util/yaml`` in k8s.io/apimachinery. Unlike kubectl, this module never silently drops a document,
+such as a second JSON value after ``---`` or YAML after ``...``. It either reads the document or rejects the
+input.
 """
 
 import json
@@ -21,7 +22,7 @@ _SEPARATOR: Final = re.compile(r"^---(.*)\n?", re.MULTILINE)
 _JSON_OBJECT: Final = re.compile(r'\{\s*["}]')
 _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
-"""This decoder only finds where a value ends, so it leaves numbers unparsed."""
+"""A decoder that is used only to find the end of a JSON value, so it leaves numbers as strings."""
 _MAX_REPORTED_ERRORS: Final = 20
 """The maximum number of errors to report. Each reported error costs a pass over the whole input."""
 _MAX_JSON_TO_YAML_RATIO: Final = 8
@@ -114,7 +115,8 @@ def _scan_json_values(
     The first value must be an object. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    # Parse a slice, because creating a JSONDecodeError scans all text before the error to count its lines.
+    # Parse a slice instead of the whole text, for speed. A JSONDecodeError scans all text before the error to
+    # compute its line number.
     part = text[start:end]
     position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):

@@ -42,8 +42,8 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Events are written one at a time, so that they don't slow down pod starts. After this many writes without a
-new event, the backlog is written concurrently.
+"""Events are normally written one at a time, so that they don't slow down pod starts. Once this many have
+been written and no new event has arrived, the rest are written concurrently.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -54,7 +54,9 @@ RETRY_SECONDS: Final = 10.0
 
 
 class EventsDisabledError(Exception):
-    """Raised by a transport if nothing in the cluster can read events. The broadcaster then stops recording."""
+    """Raised when an Event is written but nothing in the cluster can read Events. The broadcaster then stops
+    recording them.
+    """
 
 
 class _EventRecord(Struct, eq=False, gc=False):
@@ -70,7 +72,9 @@ class _EventRecord(Struct, eq=False, gc=False):
 
 
 class _PendingWrite(Struct, eq=False, gc=False):
-    """A pending write. A later event with the same name replaces ``event``, even while the write is in flight."""
+    """An Event that has yet to be written. A repeat of the Event replaces the ``event`` field, even while the
+    request is in flight.
+    """
 
     event: Event
     is_new: bool
@@ -110,19 +114,21 @@ class EventBroadcaster:
         self._tasks = TaskOwner("events")
         self._writers = 0
         self._stalled_writers = 0
-        """The number of writers that have waited too long for a response. They do not count towards the
-        concurrency limit.
+        """The number of writer tasks whose request to the API server is taking too long. They do not count
+        towards the concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writers that are waiting for the event loop rather than the server. They do not count
-        as stalled.
+        """The number of writer tasks that have yielded to other tasks. They are not waiting for the server,
+        so they are no sign of a stall.
         """
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
-        """The number of writes started since an event was last recorded."""
+        """The number of Event writes to the API server that have started since a component last recorded a
+        new event.
+        """
         self._held_by_host: dict[str, deque[_PendingWrite]] = {}
-        """The writes held back for each disconnected host. The key "" stands for all hosts that use the
-        shared client.
+        """The event writes that wait until their node can reach the API server again, by node name. Nodes
+        without a client of their own share the key "".
         """
         self._is_writer_starting = False
         """Whether a writer task has been created but has not begun to run."""
@@ -147,11 +153,11 @@ class EventBroadcaster:
         client: TypedClient | None = None,
         actions: Mapping[str, str] | None = None,
     ) -> "SourceEventRecorder":
-        """Returns a recorder for a component.
+        """Returns an event recorder for a component.
 
-        - ``host``: the node of a per-node component.
-        - ``client``: writes that node's events, if given.
-        - ``actions``: maps reasons to actions, and selects the events.k8s.io/v1 format.
+        - ``host``: the node name, for a component that runs on each node.
+        - ``client``: the API client to use for that node's events, if not the default one.
+        - ``actions``: maps each reason to the Event's ``action`` field. If given, events.k8s.io/v1 is used.
         """
         if client is not None:
             self._clients[host] = client
@@ -164,7 +170,8 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # Keep writes sequential while events arrive, unless the queue is already half full.
+        # Resetting this counter keeps the broadcaster writing one event at a time. Once the queue is half
+        # full, let the counter grow, so that concurrent writes begin.
         if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
@@ -213,8 +220,8 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    # Let other tasks run. Event writes share their time slice with work on pods, and wait
-                    # behind it.
+                    # Let other tasks run. Event writes wait in the same queue as work on pods, so that they
+                    # don't overtake that work.
                     await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
@@ -308,8 +315,8 @@ class EventBroadcaster:
             try:
                 await self._send_event_write(write)
             except ConnectionFailedError as error:
-                # The event may have been created anyway, so retry as a patch, unless the connection was
-                # refused.
+                # Unless the connection was refused, the server may have created the event, so retry with a
+                # patch.
                 write.is_new = write.is_new and error.refused
                 raise
             except ApiError as error:

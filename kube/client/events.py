@@ -86,8 +86,8 @@ class EventNameGenerator:
         self._last = 0
 
     def next(self, name: str, now: float) -> str:
-        """Returns a name that sorts after all earlier names, even if the clock was set back. Falls back to a
-        UID if the name would be invalid.
+        """Returns an Event name: ``name`` plus a timestamp suffix that always increases, even if the clock is
+        set back. Returns a random UID instead if ``name`` is not a valid prefix.
         """
         self._last = max(int(now * 1e6) * 1000 + self._offset, self._last + 1)
         is_prefix = len(name) <= DNS1123_SUBDOMAIN_MAX - _MAX_SUFFIX_LENGTH and SUBDOMAIN_RE.fullmatch(name)
@@ -201,7 +201,7 @@ _content_of: Final = attrgetter(
 
 
 class _EventAggregationRecord(Struct, frozen=True, gc=False):
-    """Events that differ only in their messages."""
+    """The recent messages of a group of Events that differ only in their message, and the time of the latest one."""
 
     messages: tuple[str, ...]
     last: float
@@ -230,8 +230,8 @@ class _EventHistory(Struct, eq=False, gc=False):
         return event if self._try_take_rate_limit_token(now) else None
 
     def _aggregate_similar_events(self, event: Event, now: float) -> tuple[Event, Any]:
-        """Returns the event and a key that identical events share. If many similar events had different
-        messages, a combined event is returned instead.
+        """Returns the event to record, and a key for counting its repeats. If many recent events had the same
+        type and reason but different messages, returns a combined event instead.
         """
         key, message = (event.type, event.reason), event.message
         if event.action:

@@ -78,8 +78,8 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     body: Any = None
     options: RequestOptions = NO_OPTIONS
     service_account: str = ""
-    """The ServiceAccount in ``kube-system`` that a controller acts as. Over HTTP, only the transport of
-    ``kube controller-manager`` honours it.
+    """The ServiceAccount in ``kube-system`` that a controller acts as. HTTP transports ignore this field,
+    except for the one in ``kube controller-manager``.
     """
     warnings: list[str] | None = None
     """A list to which ``Transport.call`` adds the server's warnings."""

@@ -29,13 +29,13 @@ def deep_copy(obj: T) -> T:
 
 
 def _validate_and_copy(obj: T, field_validation: str) -> T:
-    """Copies an object that the application is writing. An unknown dict key causes a warning, or a
-    DecodeError with Strict field validation.
+    """Copies an object that the application is about to send. An unknown field causes a warning, or a
+    DecodeError if ``field_validation`` is Strict.
     """
     try:
         decoded = serializer.decode_strict(type(obj), serializer.encode(obj), encoded=True)
     except serializer.DecodeError:
-        return deep_copy(obj)  # fall back to lenient decoding, which accepts larger numbers
+        return deep_copy(obj)  # retry with the non-strict decoder, which accepts larger numbers
     if decoded.problems and field_validation == serializer.STRICT:
         raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:

@@ -29,11 +29,12 @@ _UNKNOWN_FIELD_PATTERN: Final = re.compile(r'unknown field "(.*?)"')
 _PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
-    # Wrong types are converted for these arguments, so that existing programs that pass them keep working.
+    # If one of these arguments has the wrong type, convert it instead of raising an error. Existing programs
+    # rely on this.
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    # In a call such as patch(obj, model), the second positional parameter, `name`, receives the patch.
+    # ``name`` is the second positional parameter, so in a call like patch(obj, model) it holds the patch.
     "name": models.to_manifest,
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
@@ -66,7 +67,8 @@ def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> I
         yield
     except InvalidError as error:
         if isinstance(patch, Mapping) and not resource.is_custom and subresource in ("", "status"):
-            # Ignore unknown fields, because valid directives such as $patch are also reported as unknown.
+            # Don't report unknown fields, because valid patch directives such as $patch look like unknown
+            # fields.
             found = [
                 why
                 for why in _find_type_errors(patch, resource.type, "")
@@ -98,8 +100,8 @@ def warn_of_str_in_secret_data(obj: Any) -> None:
 
 
 def warn_of_unknown_keys(obj: Any) -> None:
-    """Warns about unknown keys in the dicts inside a typed object. This is not an error, because existing
-    programs may rely on such keys being dropped.
+    """Warns if a dict nested in a typed object has keys that are not API fields. Such keys are dropped. They
+    don't raise an error, because existing programs may rely on that.
     """
     for why in filter(_UNKNOWN_FIELD_PATTERN.match, _find_type_errors(obj, type(obj), "")):
         _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
@@ -107,7 +109,7 @@ def warn_of_unknown_keys(obj: Any) -> None:
 
 def warn_about_unknown_fields(responses: Iterable[str], written: Any) -> None:
     """Turns the server's unknown-field warnings into Python warnings that suggest the correct field name.
-    ``written`` is the stored object.
+    ``written`` is the object that the server stored.
     """
     for why in responses:
         if unknown := _UNKNOWN_FIELD_PATTERN.search(why):

@@ -1,5 +1,5 @@
-"""Logs failed requests, to show why a controller is idle. Informers and leader election retry forever and log
-little by themselves.
+"""Logs failed API requests, so that users can see why a controller is idle. Without this, informers and
+leader election would retry forever and log almost nothing.
 """
 
 from collections.abc import Awaitable

@@ -93,8 +93,8 @@ def _build_write_options(
 
 
 def _normalize_field_validation(field_validation: str) -> str:
-    """Normalizes and validates the fieldValidation mode, and accepts kubectl's lower-case spelling. The
-    client does this because an in-process server skips query parsing.
+    """Validates the fieldValidation mode and capitalizes it, so that kubectl's lower-case spelling works too.
+    The client must do this, because in-process requests bypass the server's query parsing.
     """
     mode = field_validation.capitalize()
     if mode not in ("", "Ignore", "Strict", "Warn"):
@@ -119,8 +119,9 @@ class TypedClient:
         namespace: str = "default",
         service_account: str = "",
     ) -> None:
-        """``resources`` is the resource table or a function that returns the current one, and defaults to the
-        built-in kinds. See ``Request`` for ``service_account``.
+        """``resources`` is the table of known kinds, or a function that returns the current table. It
+        defaults to the built-in kinds. ``service_account`` names the ServiceAccount that a controller acts as
+        (see ``Request``).
         """
         require_non_async_function("resources", resources)
         self.transport = transport
@@ -371,7 +372,7 @@ class TypedClient:
         LookupError.
         """
         resource = resource_for_kind(self.resources, obj.api_version, obj.kind)
-        # Custom kinds share one Python type, so they can't be cached by type.
+        # All custom resources use the same Python class, so the class can't serve as their cache key.
         if not resource.is_custom and resource.type is type(obj):
             self._resources_by_type[type(obj)] = resource
         return resource
@@ -390,8 +391,8 @@ class TypedClient:
         warnings: Warnings = None,
         body: Any = None,
     ) -> Coroutine[Any, Any, Any]:
-        """Sends a write request for a typed object. The override in ``Client`` also accepts dicts. ``body``,
-        if given, is sent instead of ``obj``.
+        """Sends a write request for the typed object ``obj``. If ``body`` is given, it is sent in place of
+        ``obj``. The ``Client`` subclass overrides this method to also accept dicts.
         """
         resource, metadata = (
             self._resources_by_type.get(type(obj)) or self._lookup_resource(obj),

@@ -94,8 +94,8 @@ async def watch_object_states(
 
 
 class ObjectWaiter:
-    """Waits for one named object, or for all objects that match the selectors. After a timeout, ``last`` and
-    ``retries`` describe the last observed state.
+    """Waits for one named object, or for all objects that match the selectors. After a timeout, the ``last``
+    and ``retries`` attributes tell what was last observed.
     """
 
     def __init__(
@@ -146,7 +146,7 @@ async def watch_until_predicate_holds(
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
-    if len(waiting) == 1:  # select by name, since a node may watch only its own objects
+    if len(waiting) == 1:  # select by name, as a kubelet may watch only its own objects
         ((namespace, name),) = waiting
         options = RequestOptions(field_selector=fields.equality_selector("metadata.name", name))
         request = replace(request, namespace=namespace, options=options)
@@ -170,7 +170,7 @@ async def watch_until_predicate_holds(
 
 def build_deleted_predicate(uid: str) -> Callable[[Any], bool]:
     """Returns a predicate that is true once the object with this UID is deleted or replaced. If ``uid`` is
-    empty, the predicate uses the UID of the first object that it receives.
+    empty, the predicate tracks the first object that it is called with.
     """
 
     def predicate(obj: Any) -> bool:

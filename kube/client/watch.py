@@ -126,7 +126,7 @@ class Watch(Generic[T]):
             self._reader.set_result(None)
 
     def deliver(self, events: Sequence[WatchEvent[Any]]) -> bool:
-        """Called by the transport (``WatchSink``)."""
+        """Buffers a batch of events from the transport. Returns False if the watch has ended or the buffer is full."""
         if self._ended:
             return False
         waiting = len(self._events)
@@ -138,7 +138,7 @@ class Watch(Generic[T]):
         return True
 
     def closed(self, error: ApiError | None) -> None:
-        """Called by the transport (``WatchSink``)."""
+        """Called by the transport when the watch has ended. Implements ``WatchSink.closed``."""
         if not self._ended:
             self._ended = True
             self._error = error

@@ -197,7 +197,8 @@ class WorkQueue(Generic[K]):
         due = self._now() + _TIMER_TOLERANCE_SECONDS
         while heap and heap[0][0] <= due:
             ready, _, item = heapq.heappop(heap)
-            if waiting.get(item) == ready:  # skip entries superseded by an earlier time
+            # skip stale entries of items that were rescheduled to an earlier time
+            if waiting.get(item) == ready:
                 del waiting[item]
                 self.add(item)
 

@@ -41,8 +41,8 @@ def _is_custom_or_terminating_cidr(cidr: Any) -> bool:
 
 
 def _lacks_ttl_annotation(node: Any) -> bool:
-    """Returns whether the TTL controller must annotate the node. The built-in kubelets set the annotation
-    themselves.
+    """Returns whether the node still needs its annotation from the TTL controller. Nodes with a built-in
+    kubelet don't, because that kubelet sets the annotation itself.
     """
     return TTL_ANNOTATION not in node.metadata.annotations
 

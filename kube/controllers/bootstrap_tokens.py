@@ -96,7 +96,7 @@ def _queue_keys_for_token_change(old: Secret | None, new: Secret | None) -> Iter
 
 
 class BootstrapSigner:
-    """Signs the ``cluster-info`` ConfigMap, if it exists. That ConfigMap is the only work queue key."""
+    """Signs the ``cluster-info`` ConfigMap with the bootstrap tokens, if that ConfigMap exists."""
 
     name = "bootstrapsigner"
     workers = 1

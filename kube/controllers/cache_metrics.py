@@ -51,8 +51,8 @@ def _collect_metric_per_zone(measure: Callable[[list[bool]], float], nodes: Iter
 def _sum_slice_counts_per_service(
     manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]
 ) -> Reading:
-    """Groups the EndpointSlices that ``manager`` manages by Service, and returns the sum of ``count(slices)``
-    over the groups.
+    """Calls ``count`` with each Service's EndpointSlices, and returns the sum. Only slices whose managed-by
+    label is ``manager`` are included.
     """
 
     def service_key(each: Any) -> tuple[str, str]:
@@ -84,8 +84,8 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. The actual state counts attached volumes, and the desired
-    state counts attachments that are not being deleted.
+    """Counts VolumeAttachments per volume plugin. The metric label ``state`` selects which ones count: those
+    that are attached (actual state), or those that are not being deleted (desired state).
     """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"

@@ -164,7 +164,9 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Splits the total ``most`` in proportion to ``sizes``. Shares are rounded up, so the last ones may get less."""
+    """Divides the number ``most`` into shares that are proportional to ``sizes``. Each share is rounded up,
+    so the last shares may come out smaller.
+    """
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:

@@ -87,7 +87,9 @@ def _address_to_endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endp
 def build_mirrored_slice(
     endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name: str = ""
 ) -> EndpointSlice:
-    """Builds a slice that replaces the slice called ``name``. If ``name`` is empty, the server generates one."""
+    """Builds an EndpointSlice that mirrors part of an Endpoints object. ``name`` is the existing slice to
+    replace, or empty for a new slice with a generated name.
+    """
     metadata = endpoints.metadata
     annotations = {
         name: text for name, text in metadata.annotations.items() if name not in (TRIGGER_TIME, LAST_APPLIED)

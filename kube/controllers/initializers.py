@@ -94,11 +94,13 @@ class ControllerSettings(Struct, frozen=True, kw_only=True):
     node_monitor_period: float = 5.0
     node_monitor_grace_period: float = 50.0
     steady_nodes: frozenset[str] = frozenset()
-    """The simulated nodes that send no heartbeats and are not monitored. Kubernetes has no such flag."""
+    """The simulated nodes that send no heartbeats and are not monitored. Upstream has no equivalent setting."""
     node_eviction_rate: float = 0.1
     """The eviction rate in nodes per second, per zone."""
     namespace_deletion_delay: float = 5.0
-    """The delay between deleting a namespace and deleting its content. Kubernetes has no such flag."""
+    """The seconds that the namespace controller waits before it deletes the content of a terminating
+    namespace. kube-controller-manager has no flag for this.
+    """
     sign_token: Callable[[ServiceAccount, str], str] | None = None
     """Signs a token, given a ServiceAccount and a Secret name. It replaces upstream's
     ``--service-account-private-key-file``.

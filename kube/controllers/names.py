@@ -23,8 +23,8 @@ LONG_NAMES: Final[Mapping[str, str]] = {
     "svm": "storage-version-migrator-controller",
     "tokencleaner": "token-cleaner-controller",
 }
-"""The canonical name of each controller, where it is not ``NAME-controller``. Both the short and the
-canonical name are accepted.
+"""Maps each controller's short name to its canonical name. Controllers that are not listed are called
+``NAME-controller``. Users may give either name.
 """
 
 EVENT_SOURCES: Final[Mapping[str, str]] = {
@@ -44,7 +44,9 @@ EVENT_SOURCES: Final[Mapping[str, str]] = {
     "ephemeral-volume": "ephemeral_volume",
     "local-path-provisioner": "rancher.io/local-path",
 }
-"""The event source of each controller, where it is not ``NAME-controller``."""
+"""Maps each controller to the source component in its Events. Controllers that are not listed use
+``NAME-controller``.
+"""
 
 SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "bootstrapsigner": "bootstrap-signer",

@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. Allocation prefers the ``_open`` subnets that start at
-        index ``_first``.
+        """``size`` is the total number of subnets. ``_open`` is the length of the range of subnets that is
+        allocated first, and ``_first`` is the index at which that range starts.
         """
         self._first = 0
         if not cluster_cidr:
@@ -54,7 +54,7 @@ class CidrSet:
         self._used: set[int] = set()
         self.allocations = self.releases = 0
         self.tries = 0
-        """The number of used subnets that the last allocation skipped."""
+        """The number of subnets that the last allocation tried and found already in use."""
         self._next = 0
 
     def __len__(self) -> int:
@@ -139,7 +139,7 @@ class NodeIpamController:
         self._cidrs = cluster_cidrs
         self._sets = tuple(CidrSet(cidr, mask) for cidr, mask in cluster_cidrs)
         self._pending_cidrs: dict[str, tuple[str, ...]] = {}
-        """The allocated CIDRs that the cache does not show yet, by node UID."""
+        """The CIDRs that have been allocated but don't appear in the cached Node yet, by node UID."""
         self._meter = ControllerMetrics(environment.metrics, "node_ipam_controller")
         _register_cidr_set_metrics(environment.metrics, self._sets)
 

@@ -103,7 +103,9 @@ class PodGarbageCollector:
         return (GC,) if new is None else ()
 
     def _queue_keys_for_pod_change(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
-        """Starts garbage collection when the first pod is seen. From then on, each run schedules the next run."""
+        """Triggers the first garbage collection when the first pod is seen. After that, each collection
+        schedules the next one.
+        """
         if self._started:
             return ()
         self._started = True

@@ -90,11 +90,11 @@ class ResourceQuotaController:
         self._classes: Lister[Any] | None = None
         """The DeviceClass lister, or None if that resource is not served."""
         self._freed: dict[str, Amounts] = {}
-        """Usage that was freed but has not been subtracted from the quota's status yet, by quota key."""
+        """For each ResourceQuota, the usage that has been freed but not yet subtracted from its status."""
         self._seen: dict[str, str] = {}
         """The resource version of each quota at its last reconcile."""
         self._idle_quotas: set[str] = set()
-        """The quotas that have not changed since their last recount, and so need no further recount."""
+        """The quotas whose usage has not changed since it was last counted. They need no recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         resources = self._client.resources.list_storage_version_resources()
@@ -166,8 +166,8 @@ class ResourceQuotaController:
         return ExtendedResourceInfo(extended_resources_by_class(self._classes.list()))
 
     def _recount_when_grace_period_ends(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
-        """Schedules a recount for the end of a terminating pod's grace period, when the pod stops counting
-        towards the quota.
+        """Schedules a recount of the quota's usage for when a terminating pod's grace period ends. From then
+        on, the pod no longer counts towards the quota.
         """
         overdue = quota_release_time(obj) if isinstance(obj, Pod) else None
         if overdue is not None and (left := overdue - self._environment.now()) >= 0:
@@ -178,8 +178,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(resource)
-        # This ResourceClaim was generated for a pod, so its usage depends on the pod's usage. The pod is not
-        # available here, so schedule a full recount.
+        # If the object is a ResourceClaim generated for a pod, its quota usage depends on that pod. The pod
+        # is not available here, so schedule a full recount.
         if extended.resources and extended_resource_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -236,8 +236,8 @@ class ResourceQuotaController:
         return Result(None if is_at_rest else RECOUNT_DELAY)
 
     def _recount_usage(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
-        """Recounts the quota's usage, ignoring unknown resources. Also returns an example quantity for each
-        resource, so that the status can use the same notation.
+        """Recounts the quota's usage, ignoring unknown resources. Also returns a sample quantity for each
+        resource, from which the quota's status copies the suffix style (such as ``Gi`` or ``G``).
         """
         now = self._environment.now()
         used: Amounts = {}
@@ -264,8 +264,8 @@ class ResourceQuotaController:
     def _with_claim_owner_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """If the ResourceClaim was generated for a pod's extended resources, returns ``extended`` with that
-        pod's usage added. Otherwise returns ``extended`` unchanged.
+        """Returns ``extended`` with the quota usage of the pod that this ResourceClaim was generated for.
+        Returns it unchanged if the claim was not generated for a pod's extended resources.
         """
         name = extended_resource_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

@@ -44,7 +44,9 @@ def _queue_keys_for_config_map_change(old: ConfigMap | None, _new: ConfigMap | N
 
 
 class RootCACertificatePublisher:
-    """Publishes ``root_ca``, a PEM bundle. Work queue keys are namespace names."""
+    """Keeps the PEM bundle ``root_ca`` in the kube-root-ca.crt ConfigMap of every namespace. Work queue keys
+    are namespace names.
+    """
 
     name = "root-ca-certificate-publisher"
     workers = 1

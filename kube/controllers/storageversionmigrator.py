@@ -218,8 +218,8 @@ class StorageVersionMigratorController:
     async def _update_crd_status(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
-        """Records the migration's state in the CRD's status. On success, also reduces storedVersions to the
-        storage version, unless the CRD changed during the migration.
+        """Records the migration's state in the CRD's status. If the migration succeeded and the CRD did not
+        change meanwhile, also removes the old versions from ``status.storedVersions``.
         """
         of = migration.spec.resource
         try:

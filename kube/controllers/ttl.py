@@ -18,8 +18,8 @@ does not change the TTL.
 
 
 def select_ttl_boundary_index(step: int, nodes: int) -> int:
-    """Returns the index of the ``_STEPS`` range that contains the node count. If two ranges do, picks the one
-    closer to the current index, ``step``.
+    """Returns the index of the entry in ``_STEPS`` whose range contains the node count. Where ranges overlap,
+    the one closest to ``step``, the index in use so far, wins.
     """
     while nodes > _STEPS[step][1]:
         step += 1

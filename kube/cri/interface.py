@@ -91,7 +91,7 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
     - If ``log_directory`` is empty, the runtime stores container logs itself.
     - If ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
     - ``container_names`` (not in CRI) lets the simulated runtime validate the pod's ``annotations``. It is
-      empty if there are none.
+      empty if ``annotations`` is empty.
     """
 
     name: str
@@ -133,7 +133,7 @@ class ImageSpec(msgspec.Struct, frozen=True):
 
 
 class AuthConfig(msgspec.Struct, frozen=True):
-    """The credentials for a registry. ``identity_token`` and ``registry_token`` are bearer tokens."""
+    """The credentials for a registry. ``identity_token`` is a refresh token, ``registry_token`` a bearer token."""
 
     username: str = ""
     password: str = ""
@@ -226,10 +226,11 @@ RESTART_POLICY = "io.kubernetes.pod.restartPolicy"
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, gc=False):
-    """``reason`` is set when the container has exited: Completed, Error, OOMKilled, ...
+    """A container's status in the runtime.
 
-    ``image`` is the runtime's name for the image. ``user_specified_image`` is the name that the container was
-    created with, and may be empty.
+    ``reason`` is set after the container exits, for example to Completed, Error or OOMKilled. ``image`` is
+    the runtime's name for the image. ``user_specified_image`` is the name that the container was created
+    with, and may be empty.
     """
 
     id: str
@@ -304,7 +305,7 @@ class RuntimeHandler(msgspec.Struct, frozen=True):
 
 
 def require_user_namespace_support(handlers: Iterable[RuntimeHandler], name: str) -> None:
-    """Raises RuntimeServiceError if the handler with this name can't give a pod a user namespace."""
+    """Raises RuntimeServiceError unless the named runtime handler supports user namespaces."""
     if not any(each.user_namespaces for each in handlers if each.name == name):
         who = f'RuntimeClass handler "{name}"' if name else "runtime"
         raise RuntimeServiceError(f"{_NO_HOST_USERS}{who} does not support user namespaces")
@@ -315,7 +316,7 @@ class RuntimeService(Protocol):
 
     @property
     def name(self) -> str:
-        """The scheme of container IDs in the API, such as ``containerd``."""
+        """The runtime's name, which prefixes container IDs in a pod's status, as in ``containerd://ID``."""
 
     @property
     def version(self) -> str: ...
@@ -361,7 +362,7 @@ class RuntimeService(Protocol):
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:
         """Creates a container without starting it, and returns its ID. ``sandbox_config`` is the config that
-        the sandbox was created with; simulated pods omit it.
+        the sandbox was created with, or None for a simulated pod.
         """
 
     async def start_container(self, container_id: str) -> None:

@@ -119,8 +119,8 @@ class LinuxSecurityContext(msgspec.Struct, frozen=True, kw_only=True):
     privileged: bool = False
     seccomp: SecurityProfile = SecurityProfile()
     apparmor: SecurityProfile | None = None
-    """None selects the runtime's default profile if the host has AppArmor. Setting a profile on a host
-    without AppArmor is an error.
+    """The AppArmor profile, or None for the runtime's default. On a host without AppArmor, any profile other
+    than Unconfined is an error.
     """
 
 
@@ -141,10 +141,11 @@ class LinuxContainerSecurityContext(LinuxSecurityContext, frozen=True, kw_only=T
 
 
 class LinuxPodSandboxConfig(msgspec.Struct, frozen=True):
-    """A sandbox's Linux options. ``cgroup_parent`` is the parent of the containers' cgroups, relative to each
-    controller's root, such as ``/kubepods/burstable/pod1a2b``. The kubelet creates and removes it.
+    """A sandbox's Linux options.
 
-    ``overhead`` and ``resources`` describe the whole pod and are informational only.
+    ``cgroup_parent`` is the pod's cgroup, such as ``/kubepods/burstable/pod1a2b``, relative to the root of
+    each cgroup controller. The kubelet creates and removes it. ``overhead`` and ``resources`` describe the
+    whole pod and are informational only.
     """
 
     cgroup_parent: str = ""

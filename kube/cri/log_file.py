@@ -21,9 +21,10 @@ _CHUNK_SIZE: Final = 1 << 20
 
 
 class ContainerLogFile:
-    """Implements ClosableLog. Line numbers continue across log rotation.
+    """Reads a container's log file (implements ClosableLog). Line numbers continue across log rotation.
 
-    ``is_running`` returns whether the container may still write. ``sleep`` is the clock's sleep method.
+    The ``is_running`` callback returns whether the container may still write to the log. ``sleep`` is the
+    clock's sleep method.
     """
 
     def __init__(

@@ -72,9 +72,9 @@ if [ ! -e cgroup.controllers ]; then
 fi
 mount -o remount,bind,ro /sys/fs/cgroup
 """
-"""A script that makes /sys/fs/cgroup read-only, as runc requires for rootless containers.
+"""A script that makes /sys/fs/cgroup read-only, which runc requires for rootless containers.
 
-On cgroup v1, the script also hides the host's cgroups, as crun requires. On cgroup v2 it hides nothing,
+With cgroup v1, it also hides the host's cgroups, which crun requires. With cgroup v2 they stay visible,
 because runc needs the real mount.
 """
 _BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
@@ -86,10 +86,10 @@ class NodeCommandError(RuntimeServiceError):
 
 
 class NodeLinuxNamespaces:
-    """The Linux namespaces of one node (its "machine"). A machine that is still running in the node's
-    directory ``folder`` is reused.
+    """The Linux namespaces of one node, also called its "machine". If the node's directory ``folder`` belongs
+    to a machine that is still running, that machine is reused.
 
-    The machine stops when this process exits. With ``lasting``, it runs until a later process calls
+    The machine stops when this process exits. If ``lasting`` is true, it runs until a later process calls
     ``close``.
 
     Without root, nodes on one network must share a user namespace, because network devices can't move between
@@ -229,11 +229,11 @@ class NodeLinuxNamespaces:
     async def spawn(
         self, *command: str, cwd: Path | str = "/", namespace: str = "", **options: Any
     ) -> Process:
-        """Starts a program in the machine. ``namespace`` is the path of a pod's network namespace inside the
-        machine. ``options`` are passed to ``subprocess.Popen``.
+        """Starts a program inside the node's Linux namespaces. ``namespace`` is the path of a pod's network
+        namespace, as seen inside the node. ``options`` are passed to ``subprocess.Popen``.
 
-        The program is a process group leader, so ``os.killpg(process.pid, ...)`` works. Raises NodeCommandError
-        if the machine has stopped.
+        The program is a process group leader, so ``os.killpg(process.pid, ...)`` works. Raises
+        NodeCommandError if the node has stopped.
         """
         if not self.is_running:
             raise NodeCommandError(MACHINE_STOPPED_MESSAGE)

@@ -26,7 +26,7 @@ _CLONE_NEWNET: Final = 0x4000_0000
 _MAX_POLL_ATTEMPTS: Final = 5000
 _POLL_INTERVAL_SECONDS: Final = 0.002
 _FIRST_CONNECT_TIMEOUT: Final = 10.0
-"""The seconds to wait for the process that started the machine to connect."""
+"""The seconds to wait for the first connection, which comes from the process that started this node."""
 
 
 def main() -> None:
@@ -52,8 +52,8 @@ def main() -> None:
     try:
         _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
-        # Keep the client connections open during this cleanup, because clients take EOF to mean that it is
-        # complete.
+        # Keep the client connections open until the cleanup is done. Clients treat EOF as the signal that it
+        # has finished.
         _stop_nested_node_init_processes()
         _kill_all_processes()
         remove_cgroups(cgroup)
@@ -116,7 +116,9 @@ def _enter_network_namespace(namespace: int) -> None:
 
 
 def _stop_nested_node_init_processes() -> None:
-    """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their cgroups."""
+    """Sends SIGTERM to the init processes of the nodes that run inside this one, and waits for them to remove
+    their cgroups and exit.
+    """
     script = f"\0{__file__}\0".encode()
     inner = []
     for process in Path("/proc").glob("[0-9]*"):
@@ -124,7 +126,7 @@ def _stop_nested_node_init_processes() -> None:
             if int(process.name) != os.getpid() and script in (process / "cmdline").read_bytes():
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
-    # Poll, because the nested init processes are not necessarily children of this process.
+    # Poll until they have exited. wait() works only for child processes, and these may not be children.
     for _ in range(_MAX_POLL_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break

@@ -14,8 +14,8 @@ _OWNER_PROCESS_FILE: Final = "process"
 
 
 class NodeDirectoryRoot:
-    """The parent directory of the nodes' files. ``kept`` is a directory that survives cluster restarts.
-    Without it, a temporary directory is used and deleted when the cluster stops.
+    """The directory that holds a subdirectory for each node. Pass a path as ``kept`` to preserve the files
+    across cluster restarts. By default, a temporary directory is used and deleted when the cluster stops.
     """
 
     def __init__(self, kept: Path | None = None) -> None:

@@ -57,8 +57,8 @@ class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     programs: "HostProgramRunner | None" = None
     """The host programs that pods may run, if the user has configured any."""
     host_images: "tuple[HostImageRule, ...]" = ()
-    """Rules for images that are replaced by the host's files instead of being pulled. Only the ``oci`` and
-    ``process`` runtimes support this.
+    """Rules that select images for which containers use the host's files instead of a pulled image. Only the
+    ``oci`` and ``process`` runtimes support this.
     """
     endpoint: str = ""
     """The socket of an already running container runtime, such as ``unix:///run/containerd/containerd.sock``."""
@@ -88,6 +88,6 @@ class NodeRuntime(Protocol):
         """Starts the runtime. Raises RuntimeServiceError if it can't run on this host."""
 
     async def aclose(self) -> None:
-        """Removes all containers unless they are ``lasting``, and undoes the runtime's changes to the host.
-        Idempotent.
+        """Removes all containers and undoes the runtime's changes to the host. If the ``lasting`` option is
+        set, the containers keep running. Idempotent.
         """

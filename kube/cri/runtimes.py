@@ -22,7 +22,9 @@ _MODULES: Final = {
     "containerd": "kube.cri.containerd.node",
     "process": "kube.cri.process.node",
 }
-"""The modules of the real runtimes, in order of preference. ``kube.cri.node_runtime`` describes their interface."""
+"""Maps each non-simulated container runtime to its module, in order of preference. The modules' interface is
+described in ``kube.cri.node_runtime``.
+"""
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
 _IS_LINUX: Final = platform.system() == "Linux"
 _TEST_CONTAINER_TIMEOUT_SECONDS: Final = 120.0
@@ -52,8 +54,8 @@ def create_node_runtime(name: str, options: NodeRuntimeOptions) -> NodeRuntime:
 
 
 async def choose_runtime(name: str, folder: Path | None = None) -> RuntimeChoice:
-    """Resolves a name from ``NAMES`` to a working runtime. ``folder`` is passed to ``check_runtime``. Raises
-    RuntimeUnavailableError.
+    """Returns the named container runtime after testing that it works, or the best working one for ``auto``.
+    ``folder`` is where the nodes will keep their files. Raises RuntimeUnavailableError.
     """
     if name == AUTO:
         return await choose_best_runtime(lambda each: check_runtime(each, folder))

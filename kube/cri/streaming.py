@@ -91,7 +91,9 @@ class StreamingService(Protocol):
         """
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connects to a TCP address from the node's network, where pod IPs are reachable. May also raise OSError."""
+        """Connects to a TCP address from the node's network, where pod IPs are reachable. Raises OSError or
+        RuntimeServiceError.
+        """
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         """Attaches the terminal to the container's main process until it exits."""

@@ -20,8 +20,8 @@ from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS_TABLE_PATH: Final = "/secrets"
-"""The URL path at which the dashboard lists Secrets. The API server's list would include annotations, which
-may leak a Secret's data.
+"""The dashboard's own URL path for listing Secrets. The API server's list is not used, because its
+annotations may leak a Secret's data.
 """
 HIDDEN: Final = "(hidden)"
 MAX_DEPENDENTS: Final = 200

@@ -47,7 +47,7 @@ class Cache:
             ttls = [rrset.ttl for rrset in (*response.answer, *response.authority)]
             seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
             if question in self._responses:
-                del self._responses[question]  # delete first, so that the cache counts the new entry's size
+                del self._responses[question]  # overwriting the entry would not update the cache's total size
             self._responses[question] = (
                 response,
                 now + seconds,

@@ -33,10 +33,10 @@ class UpstreamDnsForwarder:
         self._in_flight = 0
 
     async def resolve(self, question: Question) -> Message:
-        """Resolves a question. The response is REFUSED if too many queries are in flight, or SERVFAIL if no
-        server responds.
+        """Resolves a DNS question. The response is REFUSED if too many queries are in flight, or SERVFAIL if
+        no server responds.
 
-        The returned message is shared with the cache, so a later call may modify it.
+        The returned message is the cached object itself, not a copy. A later call may modify it.
         """
         response = self._cache.get(question, self._clock.monotonic())
         if response is not None:

@@ -27,7 +27,7 @@ class QueryHandler(Protocol):
 
 
 def make_socket_binder(host: str, port: int) -> Listen:
-    """Returns a Listen function for a local address. With port 0, a free port is chosen."""
+    """Returns a function that opens a UDP or TCP server socket at this address. With port 0, a free port is chosen."""
 
     async def listen(kind: socket.SocketKind) -> Sequence[socket.socket]:
         nonlocal port
@@ -61,8 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # With port 0, both protocols use the port that the first one gets. Bind TCP first, because that port
-        # is more likely to be free for UDP than the reverse.
+        # With port 0, TCP and UDP must share the port that the OS picks. Bind TCP first, because a free TCP
+        # port is more likely to be free for UDP than the reverse.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

@@ -52,7 +52,9 @@ class Zone:
     def __init__(
         self, index: ClusterDNSIndex, domain: str = "cluster.local", *, verify_pods: bool = False
     ) -> None:
-        """With ``verify_pods``, names under ``pod`` resolve only for the IPs of existing pods."""
+        """If ``verify_pods`` is true, a name such as ``10-0-0-1.default.pod.cluster.local`` resolves only if
+        a pod in that namespace has the IP.
+        """
         self._index = index
         self._domain = domain
         self._verify_pods = verify_pods
@@ -148,8 +150,8 @@ class Zone:
     def _resolve_service(
         self, key: Key, *, host: str = "", wanted: tuple[str, str] = ("", "")
     ) -> Sequence[ResolvedAddress] | None:
-        """Returns a Service's addresses, filtered by ``wanted`` (port name, protocol). Returns None if the
-        name does not exist, as for a headless Service without ready endpoints.
+        """Returns a Service's addresses for the (port name, protocol) pair ``wanted``. Returns None if the
+        DNS name does not exist, for example for a headless Service without ready endpoints.
         """
         service = self._index.services.get(key)
         if service is None or service.spec.type == "ExternalName":

@@ -13,7 +13,9 @@ RESTART_BACKOFF_RESET: Final = 600.0
 
 
 class PerKeyBackoff:
-    """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the maximum."""
+    """Keeps a separate back-off delay for each key. A delay resets after ``forgotten`` seconds without a
+    failure. ``forgotten`` defaults to twice the maximum delay.
+    """
 
     def __init__(
         self,
@@ -50,7 +52,9 @@ class PerKeyBackoff:
         return event_time + entry[0]
 
     def retry_time_after_last_attempt(self, key: str, now: float) -> float:
-        """Returns the time of the next attempt, counted from the previous attempt."""
+        """Returns when the next attempt is allowed: the time of the previous attempt plus the back-off, or
+        ``now`` if there is no back-off.
+        """
         entry = self._entries.get(key)
         if entry is None or self._has_expired(now, entry[1]):
             return now

@@ -42,7 +42,7 @@ class ExtraMount(msgspec.Struct, frozen=True):
     """Mounts a host path into a node that runs real containers, so that hostPath and local volumes can use it."""
 
     node_path: str
-    """The path on the node, as volumes refer to it."""
+    """The path inside the node, which hostPath and local volumes refer to."""
     host_path: str
     """The path on this host."""
     read_only: bool = False
@@ -114,7 +114,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     eviction_hard: Mapping[str, str] = EMPTY_MAP
     """Hard eviction thresholds for a real node, which override entries of DEFAULT_EVICTION_HARD."""
     runtime_handlers: tuple[RuntimeHandler, ...] = ()
-    """The handlers that a RuntimeClass can name on a real node."""
+    """The runtime handlers that a RuntimeClass can select, for a node with real containers."""
     static_pod_path: str = ""
     """The path of a static pod manifest, or of a directory of manifests."""
     allowed_unsafe_sysctls: tuple[str, ...] = ()
@@ -168,8 +168,8 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AlwaysHealthyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
-    """The configuration of a simulated node that never fails. It sends a heartbeat only when its status
-    changes, and a cluster that has it in ``nodes`` does not monitor it.
+    """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
+    changes. If it is listed in the cluster's ``nodes`` setting, its health is not monitored.
 
     This is a subclass, not a config field, so that files, snapshots and API objects can't turn off
     monitoring.

@@ -106,7 +106,8 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        self._triggers.clear()  # any EndpointSlice change that is still listed did not need a sync
+        # EndpointSlice changes that are still recorded here turned out to need no sync
+        self._triggers.clear()
         for each in self._pending.values():
             each.set(0)
 

@@ -16,15 +16,15 @@ class VirtualServer(msgspec.Struct, frozen=True):
 
     port: ServicePort
     cluster: tuple[Address, ...] = ()
-    """The endpoints for traffic that may leave the node."""
+    """The endpoints to use if the traffic policy is Cluster. They may be on any node."""
     local: tuple[Address, ...] = ()
-    """The endpoints for traffic that has to stay on the node."""
+    """The endpoints to use if the traffic policy is Local. They are all on this node."""
     has_endpoints: bool = False
-    """Whether the Service port has an endpoint on any node. If so, a connection that this node can't forward
-    is dropped instead of rejected.
+    """Whether the Service port has an endpoint on any node. A connection that this node has no endpoint for
+    is dropped if this is true, and rejected otherwise.
     """
     own_ips: tuple[str, ...] = ()
-    """The IP addresses of the selected endpoints that are on this node."""
+    """The IPs of the endpoints on this node that can receive the Service's traffic. They need hairpin rules."""
     serving: tuple[Address, ...] = ()
     """The endpoints that may keep their existing UDP flows. Flows to any other endpoint are dropped."""
     local_ready: tuple[str, ...] = ()

@@ -14,8 +14,8 @@ _MAX_RANDOM_DRAWS: Final = 16
 
 
 class BestNodeTracker:
-    """Tracks the indexes of the highest-scoring nodes. The caller owns the ``scores`` and ``fits`` arrays,
-    and must call ``on_score_changed`` after changing a node's entry.
+    """Tracks the indexes of the highest-scoring nodes. ``scores`` and ``fits`` have one entry per node. The
+    caller updates these arrays, and must call ``on_score_changed`` after each update.
     """
 
     def __init__(self, scores: Ints, fits: Bools) -> None:
@@ -29,10 +29,13 @@ class BestNodeTracker:
         self._is_narrow = False
 
     def on_score_changed(self, row: int, before: int, score: int) -> None:
-        """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
+        """Updates the list of highest-scoring nodes after a node's score changed. ``row`` is the node's
+        index, and ``before`` its old score.
+        """
         rows = self._rows
-        # Skip a node whose score is below the best or did not rise. After ``restrict_to_nodes``, a score that
-        # did not rise still counts, because the node may have become eligible.
+        # A node can join the best nodes only if its score rose and is at least the highest score. While
+        # ``restrict_to_nodes`` is in effect, the score need not rise, because the node may just have become
+        # eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -41,13 +44,13 @@ class BestNodeTracker:
             self._rows = np.append(rows, row)
 
     def restrict_to_nodes(self, rows: Ints) -> None:
-        """Makes the node indexes in ``rows`` the only candidates until ``clear_node_restriction`` is called.
-        They must be the highest-scoring nodes on which the pod fits.
+        """Limits the choice of a node to the indexes in ``rows``, until ``clear_node_restriction`` is called.
+        ``rows`` must list the highest-scoring nodes on which the pod fits.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 
     def clear_node_restriction(self) -> None:
-        """Undoes ``restrict_to_nodes``, because other nodes may now be allowed."""
+        """Makes all nodes candidates again after ``restrict_to_nodes``."""
         if self._is_narrow:
             self._rows, self._is_narrow = None, False
 

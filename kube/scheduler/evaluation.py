@@ -41,8 +41,8 @@ class NodeFilterScoreResults:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """If PreFilter restricted the nodes, ``only`` holds their sorted indexes and ``narrowing`` names the
-        plugins responsible.
+        """If PreFilter plugins limited the candidate nodes, the ``only`` argument holds the sorted indexes of
+        the candidates, and ``narrowing`` holds the names of those plugins.
         """
         self._framework = framework
         self._columns = columns
@@ -86,8 +86,8 @@ class NodeFilterScoreResults:
             self._compute_total_scores()
 
     def try_apply_cache_changes(self) -> bool:
-        """Applies recent cache changes to the results. Returns False if that is impossible and a new
-        evaluation is needed.
+        """Updates the filter and score results with the latest changes to the scheduler cache. Returns False
+        if the results must be recomputed from scratch instead.
         """
         columns = self._columns
         changes = (
@@ -136,15 +136,15 @@ class NodeFilterScoreResults:
     # Evaluating all nodes
 
     def _evaluate_all_nodes(self) -> None:
-        """Reruns on all nodes the filter and score plugins whose results depend on already assigned pods."""
+        """Re-evaluates all nodes. Only the filter and score plugins that depend on already assigned pods run again."""
         self._row_fits = fits = self._static_fits.copy()
         self._exclude_rejected_nodes(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes, so that the cross-node filters need to check only the picked
-        node. None if a node's score depends on which other nodes are feasible.
+        """Tracks the highest-scoring nodes, so that filters such as inter-pod affinity need to check only
+        those. It is None if a node's score depends on which other nodes are feasible.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
@@ -226,7 +226,9 @@ class NodeFilterScoreResults:
     def _add_normalized_scores(
         self, total: Ints, chosen: Bools | slice, scorer: WeightedScorePlugin, scores: Ints | None
     ) -> None:
-        """Adds normalized, weighted scores to the totals of the feasible nodes in ``chosen``."""
+        """Normalizes and weights one plugin's ``scores``, and adds them to ``total``. ``chosen`` selects the
+        feasible nodes.
+        """
         if scores is None:
             total += scorer.of_zeros
             return
@@ -240,8 +242,8 @@ class NodeFilterScoreResults:
     def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
         """Re-evaluates the node at index ``row``. Returns whether all nodes' total scores must be recomputed.
 
-        Set ``reaches_far`` to skip the cross-node filters. The caller must then rerun those filters on all
-        nodes.
+        If ``reaches_far`` is true, the filters that count pods across nodes are skipped, and the caller must
+        rerun them on all nodes.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

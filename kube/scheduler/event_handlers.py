@@ -94,7 +94,9 @@ class EventHandlers:
             self._log_ignored_object("pod", pod, error)
 
     def object_changed(self, old: Any, new: Any, now: float) -> None:
-        """Handles an event for one of the kinds in ``queue.hints.resources``."""
+        """Tells the plugins that an object of a watched kind has changed, and requeues the pods that the
+        change may help.
+        """
         for cycle in self._cycles.values():
             cycle.framework.notify_plugins_of_change(old, new)
         self._queue.requeue_pods_for_event(cluster_event_for_object_change(old, new), old, new, now)
@@ -140,7 +142,8 @@ class EventHandlers:
         if self._cache.put_pod(new):
             self._queue.requeue_pods_for_event(ASSIGNED_POD_ADD, None, new, now)
         elif old is not None and len(self._queue):
-            # Diffing the pod is slow, and is needed only if unschedulable pods are waiting for events.
+            # Working out what changed in the pod is slow, so do it only if there are unschedulable pods to
+            # requeue.
             is_awaited = self._queue.has_unschedulable_pods
             events = (
                 classify_pod_update(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)

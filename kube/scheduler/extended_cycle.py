@@ -1,7 +1,7 @@
-"""A scheduling cycle in which extenders take part.
+"""A scheduling cycle that calls scheduler extenders.
 
-Nodes and pods may change while the scheduler waits for extenders. After the last extender responds, the
-plugins therefore run again on the accepted nodes. No other pod is scheduled during the wait.
+Nodes and pods may change while the scheduler waits for the extenders, so the plugins run again on the nodes
+that the extenders accepted. No other pod is scheduled during the wait.
 """
 
 import random
@@ -22,7 +22,7 @@ from kube.scheduler.preemption.candidates import pick_best_candidate
 from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
 
 MIN_FEASIBLE_NODES_TO_FIND: Final = 100
-"""With fewer nodes than this, all feasible nodes are sent to the extenders."""
+"""In a cluster with fewer nodes than this, the extenders receive all feasible nodes instead of a sample."""
 _MIN_FEASIBLE_NODES_PERCENTAGE: Final = 5
 _FILTERED_BY_EXTENDER_STATUS: Final = unschedulable("node(s) were filtered out by an extender")
 
@@ -38,9 +38,10 @@ class ExtenderSchedulingCycle:
     async def run(
         self, pod: Pod, nominated: str, prepare: Callable[[], None]
     ) -> PlacementResult | RejectionResult:
-        """Schedules a pod with the extenders. Raises ExtenderError.
+        """Schedules a pod, consulting the scheduler extenders. Raises ExtenderError.
 
-        ``prepare`` must add to the cache all nominated pods with at least this pod's priority.
+        The ``prepare`` callback must add all nominated pods of equal or higher priority to the scheduler
+        cache.
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns

@@ -238,8 +238,8 @@ def _encode_preemption_args(extender: Extender, pod: Pod, candidates: Iterable[P
 def _parse_candidate(
     extender: Extender, node: str, victims: dict[str, Any], known: Mapping[str, PreemptionCandidate]
 ) -> PreemptionCandidate | None:
-    """Converts an extender's victims to a candidate. Returns None if an ignorable extender lists no victims.
-    Raises ExtenderError.
+    """Builds a preemption candidate from the victim pods that an extender chose on a node. Returns None if
+    there are no victims and the extender is configured as ignorable. Raises ExtenderError.
     """
     before = known.get(node)
     pods = {pod.metadata.uid: pod for pod in before.victims} if before is not None else {}

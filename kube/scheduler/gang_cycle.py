@@ -55,8 +55,8 @@ class GangSchedulingCycle:
         self._run_one = run_one
 
     def run(self, first: QueuedPod) -> GangSchedulingOutcome:
-        """Schedules the group of ``first``, which was just popped from the queue. The group's other pods are
-        taken from the queue here.
+        """Schedules the PodGroup of the pod ``first``, which the caller has just popped from the queue. This
+        method pops the group's other pods.
         """
         status = self._gangs.pre_enqueue(first.pod)
         if not status.is_success:  # the PodGroup or some of its pods were deleted after this pod was queued
@@ -145,8 +145,8 @@ class GangSchedulingCycle:
     def _preempt_for_group(
         self, pod: Pod, waiting: Sequence[QueuedPod], found: GangSchedulingOutcome, held: Mapping[str, str]
     ) -> GangPreemptionResult | None:
-        """Asks the plugins to choose victims so that the group fits. If they find no victims, the reason is
-        added to ``found``.
+        """Asks the plugins which pods to preempt so that the PodGroup fits. If that fails, appends their
+        reason to ``found.why``.
         """
         for uid in held:
             self._nominations.remove_nomination(uid)
@@ -156,7 +156,7 @@ class GangSchedulingCycle:
             tried = self._try_schedule_gang_members(waiting)
             self._nominations.assume_nominations_pod_must_respect(
                 pod
-            )  # the trial run may have removed the nominated pods from the cache
+            )  # add the nominated pods back to the cache, in case the attempt removed them
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -177,8 +177,8 @@ class GangSchedulingCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # the result of a user's plugin is untyped
-        # Preemption failed. Restore the pods' earlier nominations, so that the failure handler finds them and
-        # clears each nominatedNodeName.
+        # Preemption failed. Put the pods' earlier nominations back, because the failure handler only clears a
+        # pod's nominatedNodeName if it finds the nomination.
         self._nominate(waiting, held)
         return None
 

@@ -22,8 +22,8 @@ def is_nomination_placeholder(pod: Pod) -> bool:
 
 
 class _NominatedPodPlaceholder(Struct, eq=False):
-    """A placeholder that reserves room for a nominated pod on ``node``. ``counts`` is true while the
-    placeholder is in the scheduler's cache.
+    """A placeholder that reserves room for a nominated pod on ``node``. The ``counts`` field says whether the
+    placeholder is currently in the scheduler's cache.
     """
 
     pod: Pod
@@ -32,16 +32,22 @@ class _NominatedPodPlaceholder(Struct, eq=False):
 
 
 class Nominations:
-    """Tracks nominated pods. Call ``assume_nominations_pod_must_respect`` before evaluating whether a pod fits."""
+    """Tracks the pods that are nominated to a node. Before checking whether a pod fits, call
+    ``assume_nominations_pod_must_respect`` so that the nominated pods' resources count as used.
+    """
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """The scheduler cache includes only nominated pods with at least this priority. None means no minimum."""
+        """The minimum priority that a nominated pod needs to be counted in the scheduler cache, or None for
+        no minimum.
+        """
         self._own = ""
-        """The UID of the pod whose own nomination is currently excluded from the cache."""
+        """The UID of the pod being scheduled, if it has a nominated node. The space reserved for it is
+        removed from the cache, so that the pod does not compete with itself.
+        """
 
     def __contains__(self, uid: str) -> bool:
         return uid in self._by_uid
@@ -96,16 +102,19 @@ class Nominations:
             self._assume_or_forget_nominated_pod(self._by_uid[uid], False)
 
     def remove_all_from_cache(self) -> None:
-        """Removes all nominations from the cache until ``assume_nominations_pod_must_respect`` is called."""
+        """Removes all nominated pods from the scheduler cache. They stay out until the next call to
+        ``assume_nominations_pod_must_respect``.
+        """
         self._restore_last_pod_own_nomination()
         if self._by_priority:
             self._assume_nominations_from_priority(max(self._by_priority) + 1)
 
     def _restore_last_pod_own_nomination(self) -> None:
-        """Stops excluding the previous pod's own nomination from the cache.
+        """Undoes the removal of a pod's own node nomination, which was taken out of the cache while that pod
+        was being scheduled.
 
-        Call this before ``_assume_nominations_from_priority``, which assumes that nominations of equal
-        priority are added and removed together.
+        Call this before ``_assume_nominations_from_priority``, which expects nominations of equal priority to
+        be added and removed together.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]
@@ -122,7 +131,7 @@ class Nominations:
         for priority, group in self._by_priority.items():
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
-                    break  # nominations of the same priority are added or removed together
+                    break  # this one is already in the right state, and so are all others of its priority
                 self._assume_or_forget_nominated_pod(nomination, priority >= lowest)
 
     def _assume_or_forget_nominated_pod(self, nomination: _NominatedPodPlaceholder, counts: bool) -> None:

@@ -16,8 +16,8 @@ _CACHE_SIZE: Final = 1024
 
 
 class NodeScoreCache:
-    """Caches the per-node scores for a set of equivalent pods. Caching pays off because most clusters have
-    many identical nodes that fill up in the same way.
+    """Caches node scores for a set of equivalent pods. Nodes with the same allocatable and requested amounts
+    share a cache entry, and most clusters have many such nodes.
     """
 
     def __init__(

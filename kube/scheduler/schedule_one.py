@@ -30,7 +30,7 @@ annotation.
 """
 DECISION_ANNOTATION: Final = "scheduler.kube-actors.dev/decision"
 _CACHE_SIZE: Final = 64
-"""The maximum number of pod signatures for which each profile caches an evaluation."""
+"""The size of each scheduler profile's cache of filter and score results. Equivalent pods share one entry."""
 
 
 class PlacementResult(Struct, frozen=True):
@@ -50,7 +50,7 @@ class RejectionResult(Struct, frozen=True):
     message: str
     plugins: frozenset[str]
     pending: frozenset[str] = frozenset()
-    """The plugins that returned Pending. Their hints requeue the pod without a back-off."""
+    """The plugins that returned Pending. When their queueing hints requeue the pod, it skips the back-off."""
     diagnosis: Diagnosis | None = None
     nominated: str | None = None
     """The node that preemption nominated for the pod. An empty string clears the nomination, and None leaves
@@ -202,8 +202,10 @@ class SchedulingCycle:
         node_name: str,
         extend: "Callable[[Explanation], Explanation] | None" = None,
     ) -> PlacementResult | RejectionResult:
-        """Assumes the pod on the node and runs the Reserve and Permit plugins. If the pod has the ``EXPLAIN_ANNOTATION``
-        annotation, ``extend`` is called to add the extenders' results to the explanation.
+        """Assumes the pod on the node and runs the Reserve and Permit plugins.
+
+        A pod can request an explanation of the node choice with ``EXPLAIN_ANNOTATION``. The ``extend``
+        callback then adds the scheduler extenders' results to that explanation.
         """
         pod, framework = info.pod, self.framework
         if EXPLAIN_ANNOTATION in pod.metadata.annotations:

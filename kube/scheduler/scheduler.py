@@ -1,4 +1,5 @@
-"""The scheduler without I/O: takes changes of nodes and pods, and returns instructions.
+"""The scheduler's logic, without I/O. It receives node and pod changes, and returns the actions for its
+caller to perform, such as binding a pod.
 
 ``now`` is in seconds on a monotonic clock. Semantics: pkg/scheduler (scheduler.go, eventhandlers.go,
 schedule_one.go).
@@ -231,7 +232,7 @@ class Scheduler:
         uid, queued = bind.pod.metadata.uid, bind.queued
         known = self.cache.get(uid)
         if known is not None and not known.assumed and known.node == bind.node_name:
-            return None  # it was bound in spite of the error
+            return None  # the pod was bound even though the bind request failed
         is_waiting = self.queue.get(uid) is queued
         if status.code is Code.UNKNOWN and is_waiting and known is not None:
             queued.binding = replace(bind, waits={}, again=True)
@@ -247,8 +248,8 @@ class Scheduler:
         return failed
 
     def prepare_pod_for_explain(self, pod: Pod) -> Pod:
-        """Call this before ``explain``, so that the plugins can request the listers that they need for this
-        pod. Returns the pod with API defaults applied, because a user-supplied pod may lack them.
+        """Returns the pod with API defaults applied, and lets the plugins request the listers that they need
+        for it. Call this before ``explain``.
 
         Raises LookupError for a pod of another scheduler.
         """
@@ -256,7 +257,7 @@ class Scheduler:
         if not pod.metadata.namespace:
             pod = replace(pod, metadata=replace(pod.metadata, namespace="default"))
         self._admit(pod)
-        with suppress(Exception):  # ``explain`` runs the plugins again and reports any failure
+        with suppress(Exception):  # a plugin failure is reported later, by the ``explain`` method
             self._pre_enqueue(pod)
         return pod
 
@@ -265,7 +266,7 @@ class Scheduler:
         cycle = self.cycles[pod.spec.scheduler_name]
         self.nominations.assume_nominations_pod_must_respect(pod)
         try:
-            # the result is ignored, because gating the pod does not change which nodes fit
+            # Ignore the PreEnqueue result, because a scheduling gate does not change which nodes fit.
             self._pre_enqueue(pod)
             return cycle.explain(pod)
         except Exception as error:  # noqa: BLE001  # a plugin error becomes the explanation
@@ -301,8 +302,8 @@ class Scheduler:
                 yield queued.pod
 
     def _update_nomination(self, pod: Pod, node: str | None) -> str | None:
-        """Nominates the node for the pod, or clears the nomination if ``node`` is empty. Returns the value
-        for ``SchedulingFailureReport.nominated``.
+        """Nominates ``node`` for the pod. An empty string clears the nomination, and None leaves it
+        unchanged. Returns the ``nominatedNodeName`` to write to the pod, or None if no write is needed.
         """
         if node:
             self.nominations.put(pod, node)

@@ -63,8 +63,8 @@ class PreemptionDryRun:
         return SUCCESS
 
     def pod_still_fits_node(self, row: int) -> bool:
-        """Reruns only the filters that depend on the node's pods. Valid only after ``run_filters`` has
-        succeeded for the node.
+        """Returns whether the pod still fits the node after the node's pods have changed. Only the filters
+        that depend on those pods are rerun, so ``run_filters`` must already have succeeded for the node.
         """
         state, info, columns = self.state, self.info, self._columns
         for plugin in self._pod_dependent_filters:  # noqa: SIM110  # any() takes twice as long

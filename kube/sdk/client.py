@@ -142,7 +142,7 @@ class Client(ObjectClient):
 
         try:
             page = await self._read_path("/version")
-        except KeyError:  # an in-process client may have no /version document
+        except KeyError:  # an in-process client may have no /version endpoint to call
             page = version_document()
         return cast("dict[str, str]", msgspec.json.decode(page))
 
@@ -333,12 +333,13 @@ class Client(ObjectClient):
         timestamps: bool = False,
         follow: Literal[False] = False,
     ) -> Coroutine[Any, Any, str]:
-        """Returns the current log of a container; use ``follow_logs`` to stream it. ``pod`` is a name, a Pod,
-        or anything that selects pods, such as ``"deployment/web"``. As in kubectl, the default is the first
-        container.
+        """Returns a container's log so far. Use ``follow_logs`` to stream it.
+
+        ``pod`` is a name, a Pod, or anything that selects pods, such as ``"deployment/web"``. As in kubectl,
+        ``container`` defaults to the pod's first container.
         """
-        # This method is deliberately not async, so that ``async for line in logs(follow=True)`` also gets
-        # this error.
+        # This method is not async, so that ``async for line in logs(follow=True)`` also raises the helpful
+        # TypeError below.
         if follow:
             raise TypeError(
                 f"logs returns a single string: to follow it, loop over the lines of follow_logs({pod!r})"

@@ -38,8 +38,8 @@ class KindResolver:
         self._pending_crds[crd.metadata.name] = crd
 
     async def resolve(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
-        """Returns ``look_up(*names)``. After a LookupError, waits for pending CRDs, runs discovery and tries
-        again.
+        """Returns the resource that ``look_up(*names)`` finds. If that raises LookupError, waits until newly
+        written CRDs are served, runs API discovery and tries again.
         """
         try:
             found = look_up(*names)
@@ -53,8 +53,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Run discovery for custom API groups first. Built-in groups rarely need it: only a newer server adds
-        # kinds to them.
+        # Look for the kind in custom API groups first. Built-in groups come second, because they have unknown
+        # kinds only if the server is newer than this client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)
@@ -73,8 +73,8 @@ class KindResolver:
         return await discovery.discover_resources(self._http, self._client.resources, built_in=built_in)
 
     async def _wait_until_served(self, crd: CustomResourceDefinition) -> str:
-        """Waits until the resource table has the CRD's kinds. Returns an error message if the CRD is not
-        established, or an empty string.
+        """Waits until this client knows the CRD's kinds. Returns an error message if the CRD does not become
+        Established, and "" otherwise.
         """
         name = crd.metadata.name
         wait = ObjectWaiter(self._client, self._client.resource(CustomResourceDefinition), name, "")

@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""Decodes a manifest item into (typed object, unknown-field error or None). Raise that error only if the
-server rejects the fields too.
+"""A function that decodes a manifest item. It returns the typed object, and an error if the item has unknown
+fields. The caller should raise that error only if the server also rejects those fields.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""

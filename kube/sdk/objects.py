@@ -195,8 +195,8 @@ class ObjectClient(TypedClient):
         dry_run: bool = False,
         source: str = "the manifest",
     ) -> tuple[Any, ...]:
-        """Creates the objects of a manifest in order; otherwise like ``apply``. A string is always treated as
-        manifest content, never as a path. ``source`` names the manifest in error messages.
+        """Like ``apply``, but sends a create request for each object of the manifest, in order. A string is
+        always treated as manifest content, never as a path. ``source`` names the manifest in error messages.
         """
 
         async def write(item: "sources.ManifestItem", obj: Any, dry_run: bool) -> Any:
@@ -319,9 +319,11 @@ class ObjectClient(TypedClient):
         message: str = "",
         fields: Mapping[str, Any] | None = None,
     ) -> T:
-        """Sets a status condition for the object's current generation, along with any other status
-        ``fields``. Writes nothing if they are already set. A ``status`` of None means Unknown. Raises
-        ConflictError if the object has changed since it was read.
+        """Sets a status condition for the object's current generation. A ``status`` of None means Unknown.
+        ``fields`` holds other status fields to set in the same request.
+
+        Writes nothing if the status already has these values. Raises ConflictError if the object has changed
+        since it was read.
         """
         if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
             raise TypeError("set_condition needs the object that the server has returned")
@@ -425,7 +427,7 @@ class ObjectClient(TypedClient):
         except LookupError as unknown_kind:
             try:
                 item.decode(self.resources)
-            except ApiError as error:  # prefer this error, which has the line number
+            except ApiError as error:  # raise the decoding error, because it has the line number
                 for problem in str(unknown_kind).split("; ")[1:]:
                     error.add_note(problem)
                 raise

@@ -57,8 +57,8 @@ class WaitCondition:
         return obj is not None and self._predicate(obj)
 
     def timeout_hint(self) -> str:
-        """Returns a line suggesting a similar condition name if the requested condition never appeared, or an
-        empty string.
+        """Returns a hint for the timeout error that names the most similar condition seen on the object.
+        Returns an empty string if the awaited condition was seen, or if no condition was seen.
         """
         seen = {name.lower(): name for name in sorted(self._seen)}
         if not seen or self._name.lower() in seen:

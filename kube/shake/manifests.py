@@ -56,7 +56,7 @@ def to_dicts(items: Sequence[sources.ManifestItem]) -> list[Json]:
 
 
 def _get_render_command(source: Any) -> Sequence[str]:
-    # Unlike Path.exists, os.path.exists does not raise if the string is a long inline manifest.
+    # ``source`` may be a long YAML string. Path.exists would raise for it, but os.path.exists does not.
     if not isinstance(source, str | os.PathLike) or not os.path.exists(source):  # noqa: PTH110
         return ()
     path = Path(source).absolute()
@@ -82,8 +82,8 @@ def _run_command(command: Sequence[str]) -> bytes:
 async def apply_setup_manifests(
     cluster: Cluster, settings: ShakeSettings, notes: list[str]
 ) -> OperatorDeployment | None:
-    """Applies the setup manifests. Returns the container that the operator process stands in for, if any.
-    Raises ShakeSetupError on failure.
+    """Applies the setup manifests. Returns the operator's container from the manifests, if any, which a host
+    process replaces. Raises ShakeSetupError on failure.
     """
     items = read_manifests(settings.setup or ())
     objects, image = to_dicts(items), settings.image
@@ -99,7 +99,8 @@ async def apply_setup_manifests(
             if image
             else None
         )
-        # A missing CA matters only if an operator pod is deployed to serve the webhooks.
+        # ``problems`` lists missing CAs. They matter only if an operator pod is deployed to serve the
+        # webhooks.
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
         await _create_missing_namespaces(cluster.client, objects, notes)

@@ -1,7 +1,7 @@
-"""Runs the operator as the process of its Deployment's pod.
+"""Runs the operator under test as a local process that replaces the container in its Deployment's pod.
 
 The kubelet runs a placeholder coroutine instead of the operator's container. This keeps the pod's files,
-environment variables and ports in place while the trial kills and restarts the real operator process.
+environment variables and ports in place while ``kube shake`` kills and restarts the real operator process.
 """
 
 import asyncio
@@ -28,10 +28,10 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """The operator's pod in one trial. ``cluster`` returns the trial's cluster.
+    """The operator's pod in one test run. ``cluster`` is a function that returns that run's cluster.
 
-    The caller must add ``self.rule`` to the cluster's ``programs``, to replace the operator's container with
-    a placeholder.
+    The caller must add ``self.rule`` to the cluster's ``programs`` setting, which replaces the operator's
+    container with a placeholder.
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
@@ -45,7 +45,7 @@ class OperatorPod:
         is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
         if is_own and not self._pod.done():
             self._pod.set_result(pod)
-        else:  # another container with the operator's image, such as an init container of another pod
+        else:  # this container is not the operator, but uses the same image (an init container, for example)
             spec = (await self._cluster().reader.get(Pod, pod.name, namespace=pod.namespace)).spec
             if any(each.name == pod.container and not each.restart_policy for each in spec.init_containers):
                 return
@@ -68,8 +68,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. Each trial starts by restoring a cluster
-    snapshot, which restarts every non-simulated container.
+    """Returns whether all containers have restarted and are ready. A restart is expected, because each test
+    run restores a cluster snapshot, which restarts all non-simulated containers.
     """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 
@@ -99,8 +99,8 @@ class _OperatorPodProcess(SubprocessProgram):
                 link.symlink_to(pod.path(mount.mount_path))
 
     async def start(self) -> None:
-        """Starts the process. The first start waits for the readiness probe, as a user would before relying
-        on the operator's webhooks.
+        """Starts the operator's process. On the first start, also waits until its readiness probe succeeds,
+        so that its webhooks are up.
         """
         await super().start()
         for pid in self.pids()[:1]:

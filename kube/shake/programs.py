@@ -34,15 +34,15 @@ all its goroutines.
 """
 _CANCEL_SECONDS: Final = 5.0
 _SIMULATED_WRITE_LATENCY_SECONDS: Final = 0.005
-"""Simulated network latency for writes by async functions. Without it, an endless write loop would stop
-virtual time from advancing.
+"""The latency added to each API write of an operator or test that runs as an async function. Without it, an
+endless loop of writes would keep virtual time from advancing.
 """
 _CLUSTER_ENV_PREFIXES: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
 """Prefixes of the environment variables that override $KUBECONFIG in client libraries."""
 
 
 class RestartableProgram(Protocol):
-    """An operator or a test. It can be started again after ``stop``."""
+    """The operator under test, or the test that exercises it. It can be started again after ``stop``."""
 
     async def start(self) -> None:
         """Raises ShakeSetupError if the program can't be started."""
@@ -193,7 +193,9 @@ class _KillableTransport(LocalTransport):
 
 
 class FunctionProgram:
-    """Runs an async function as a program. Its log contains the exceptions that terminated it."""
+    """Runs an operator that is an async function instead of a subprocess. Its log contains the exceptions
+    that terminated the function.
+    """
 
     def __init__(
         self, function: Callable[[Client], Awaitable[object]], loopback: LoopbackBackend, user: UserInfo

@@ -92,8 +92,8 @@ class SampleTestGenerator:
         self._timeout = timeout
 
     async def run_lifecycle_test(self, client: Client) -> None:
-        """The generated test for fault trials. It creates the samples, and applies and reverts one valid
-        change to each sample. It then deletes the samples and creates them again.
+        """Runs the generated test during which faults are injected. The test creates the sample custom
+        resources, applies and reverts one valid change to each, and then deletes and recreates them.
         """
         await self.create_samples(client)
         await _wait_for_test_checkpoint(client)
@@ -141,7 +141,9 @@ class SampleTestGenerator:
     async def run_spec_change_experiment(
         self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]
     ) -> SpecChangeTestRuns:
-        """Tests the named change. ``run`` executes a test on a new cluster."""
+        """Tests how the operator handles the custom resource change called ``name``. ``run`` is a function
+        that executes a test on a new cluster.
+        """
         edit, fresh = RevertibleSampleEdit(self.changes[name]), None
         changed = await run(partial(self.run_change_test, edit))
         if edit.after is not None and not changed.failure:
@@ -185,7 +187,9 @@ class RevertibleSampleEdit:
         return self.after is not None
 
     async def revert(self, client: Client) -> None:
-        """Reverts the change, including any defaults that it caused to be set."""
+        """Restores the sample object's original content. This also removes fields that were defaulted because
+        of the change.
+        """
         patch = create_merge_patch(await self._read_content(client), self._before)
         self.is_taken_back = (
             await _await_write_or_none_if_rejected(client.patch(self.change.sample.manifest, patch))

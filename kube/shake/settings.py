@@ -26,8 +26,8 @@ _RESERVED_CLUSTER_ARGS: Final = (
     "etcd_listen",
     "seed",
 )
-"""``Cluster`` arguments that users may not pass. ``kube shake`` sets some of them itself, and the rest would
-make runs depend on each other.
+"""The ``Cluster`` arguments that users of ``kube shake`` may not pass. Each is either set by ``kube shake``
+itself, or would make test runs depend on each other.
 """
 
 
@@ -42,7 +42,7 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     operator: Code
     test: Code | None
-    """None until the test has been generated from ``samples``."""
+    """The test to run, or None if it has yet to be generated from the sample custom resources in ``samples``."""
     replay: Callable[[str], str]
     """Takes a trial name and returns instructions for replaying that trial."""
     setup: Any
@@ -59,11 +59,11 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
     shard: tuple[int, int] = (1, 1)
     samples: Any = None
     image: str = ""
-    """The image that identifies the operator's container in the setup manifests. The operator process
-    replaces that container.
+    """The image of the operator's container in the setup manifests. The operator under test runs in place of
+    that container.
     """
     deployed: OperatorDeployment | None = None
-    """The container with ``image``, set once the setup manifests have been read."""
+    """The operator's container and its workload. It is None until they have been found in the setup manifests."""
 
     def __post_init__(self) -> None:
         given: dict[str, object] = {"operator": self.operator}
@@ -106,8 +106,8 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def baseline_quiet_seconds(self) -> float:
-        """The longer quiet period (seconds without writes) that ends the first baseline run, and any baseline
-        run whose state differs from earlier ones.
+        """How many seconds without writes end the first baseline run. This longer wait also applies to any
+        baseline run whose state differs from earlier runs.
         """
         return 4 * self.quiet
 
@@ -121,8 +121,8 @@ def _takes_one_argument(function: Callable[..., object]) -> bool:
 
 
 def build_settings(**given: Any) -> ShakeSettings:
-    """Builds Settings from user input. Accepts numbers or durations for times, a single pattern instead of a
-    list, and None for the default ``jobs``.
+    """Builds ``ShakeSettings`` from user input. Times may be numbers or durations, ``ignore`` and ``only``
+    may be a string instead of a list, and ``jobs=None`` selects the default.
     """
     for name in ("budget", "quiet", "patience", "timeout"):
         if given[name] is not None:

@@ -148,10 +148,10 @@ class FaultTrialRunner:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports each RBAC denial in a failed baseline run as a finding.
+        """Reports each request that RBAC denied during a failed fault-free run as a finding.
 
-        No fault could be tested, so all faults are marked "not reached". This makes ``kube shake`` fail even
-        if the denials are known findings.
+        Also marks all faults as "not reached", because none could be tested. That makes ``kube shake`` fail
+        even if the user has accepted these denials as known findings.
         """
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -159,8 +159,9 @@ class FaultTrialRunner:
         self.result.planned = self.result.trials
 
     async def _run_trials_during_baseline(self, deadline: float) -> bool:
-        """Runs the trials while one long baseline run watches for late operator activity. If that run
-        disagrees with the short baseline runs, discards the trials and returns False.
+        """Runs the fault trials in parallel with one long run without faults, which checks whether the
+        operator acts late. If the long run disagrees with the short runs without faults, discards the trials
+        and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             patient = tasks.start(
@@ -177,7 +178,7 @@ class FaultTrialRunner:
                 faults = self._choose_faults()
             except (
                 ShakeSetupError
-            ):  # the operator may be too slow to have written anything in the short baseline runs
+            ):  # a slow operator may have written nothing during the short runs without faults
                 self._discard_short_baseline_runs((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -188,8 +189,8 @@ class FaultTrialRunner:
         return True
 
     def _discard_short_baseline_runs(self, patient: RecordedRun) -> None:
-        """Replaces the baseline runs with the long run ``patient``. If that run failed, clears the baseline
-        so that it is recorded again.
+        """Replaces the short runs without faults (the baseline) with the longer run ``patient``. If that run
+        failed, clears the baseline so that it is recorded again.
         """
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
@@ -199,8 +200,10 @@ class FaultTrialRunner:
         deadline: float,
         patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
     ) -> None:
-        """Runs and evaluates the trials. If the extended baseline run contradicts the other baseline runs,
-        raises ``_IncompleteBaselineError`` before recording any verdict.
+        """Runs and evaluates the fault injection trials.
+
+        ``patient`` is a long fault-free run that proceeds in parallel. If it contradicts the short baseline
+        runs, raises ``_IncompleteBaselineError`` before recording any verdict.
         """
         now = asyncio.get_running_loop().time
         waiting, unjudged = (
@@ -227,8 +230,8 @@ class FaultTrialRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # "not run" means that the server or the operator rejected the spec change, so remove the
-                # trial from the plan.
+                # The verdict "not run" means that the trial tried a spec change, which the API server or the
+                # operator rejected. Don't count such a trial as planned.
                 if verdict == "not run":
                     skipped.add(str(fault))
                     self.result.planned -= 1
@@ -289,7 +292,7 @@ class FaultTrialRunner:
         async with self._open_trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
-                pass  # the verdict was computed above; this run only prepares the cluster for ``then``
+                pass  # already evaluated above; this run only prepares the cluster for the ``then`` callback
             elif fault.action == "rbac":
                 verdict = self._evaluate_rbac_denial(fault, run)
             elif run.fault_at is None:
@@ -304,7 +307,8 @@ class FaultTrialRunner:
             await then(trial.cluster)
 
     async def _find_fault_by_name(self, name: str) -> PlannedFault:
-        if name.startswith("rbac:"):  # needs no baseline runs, which could fail for lack of this permission
+        # skip the fault-free baseline runs, which may fail without the named RBAC permission
+        if name.startswith("rbac:"):
             await self._prepare_snapshot()
             return PlannedFault("rbac", name.removeprefix("rbac:"))
         await self.plan_trials()
@@ -327,8 +331,8 @@ class FaultTrialRunner:
                 [*settings.ignore, *HISTORY_PATTERNS], list_cluster_ip_ranges(cluster.config)
             )
             if settings.uses_external_commands:
-                # Send one HTTP request now. The first request makes the server write FlowSchema statuses,
-                # which would otherwise happen in every trial.
+                # The server writes the FlowSchema statuses on its first HTTP request. Trigger that now,
+                # before the snapshot, so that the writes don't recur in every trial.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
             settings = replace(
@@ -340,7 +344,9 @@ class FaultTrialRunner:
             self._snapshot = await cluster.snapshot()
 
     async def _record_remaining_baseline_runs(self) -> None:
-        """Records the remaining baseline runs. The first run is extended to catch late operator activity."""
+        """Records the remaining baseline runs (test runs without faults). The first one waits longer at the
+        end, in case the operator acts late.
+        """
         if not self._baseline_runs:
             await self._record_baseline_run(is_patient=True)
         await self._record_baseline_in_parallel()
@@ -404,8 +410,8 @@ class FaultTrialRunner:
         return chosen.faults
 
     def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
-        """Returns the trials for RBAC denials and for spec changes to samples. Also returns how many changes
-        were skipped because the field is immutable.
+        """Returns the trials that test RBAC denials and spec changes to the sample custom resources. Also
+        returns the number of spec changes that were skipped because the field is immutable.
         """
         refused = sorted({each for run in self._baseline_runs for each in run.refusals})
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
@@ -436,8 +442,8 @@ class FaultTrialRunner:
     ) -> tuple[ShakeSetupError, RecordedRun]:
         """Runs the test, and retries if the operator lost its Lease, as can happen when the host stalls.
 
-        Returns (error, recorded run). The error is never None; the caller raises it only for a failed
-        baseline run.
+        Returns an error and the recorded run. The error is built even if the run succeeded. The caller raises
+        it only if a run without faults has failed.
         """
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
@@ -459,9 +465,9 @@ class FaultTrialRunner:
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
-        """Returns the verdict for a change to a sample's spec.
+        """Returns the verdict of a trial that changes the spec of a sample custom resource.
 
-        New differences must be confirmed by a second test. That test waits longer for the operator, and
+        A new difference counts only if a second run confirms it. That run waits longer for the operator, and
         reveals which fields vary between runs.
         """
         oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
@@ -500,7 +506,8 @@ class FaultTrialRunner:
             return await self._evaluate_spec_change_trial(fault, first)
         if fault.action == "rbac":
             return self._evaluate_rbac_denial(fault, first)
-        if first.fault_at is None:  # the fault was never triggered, possibly due to a race, so try once more
+        # the fault was never injected, possibly due to a race, so repeat the trial once
+        if first.fault_at is None:
             first = await self._run_trial(fault)
         if first.fault_at is None:
             return _fault_not_triggered_verdict(fault, first)
@@ -527,8 +534,9 @@ class FaultTrialRunner:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
-        """Returns "clean", or "not confirmed" if the run differed from the baseline even before the fault.
-        Such a difference could mask the fault's effect.
+        """Returns the verdict for a run that showed no bug. It is normally "clean". It is "not confirmed" if
+        the run already differed from the fault-free runs before the fault, which could hide the fault's
+        effect.
         """
         early = find_differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")

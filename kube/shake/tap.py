@@ -1,5 +1,5 @@
-"""Intercepts the requests from all clients to the API server, to record one run and inject its fault. It uses
-the same hook as the request rules of ``kube.testing``.
+"""Intercepts all requests to the API server during one run of ``kube shake``, to record them and to inject
+that run's fault. It uses the same hook as the fault injection in ``kube.testing``.
 """
 
 import asyncio
@@ -53,8 +53,8 @@ _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class RequestInterceptor:
-    """Records requests and injects faults; implements ``FaultInjector``. ``kill`` kills the operator
-    immediately, and ``user`` is the operator's username.
+    """Records requests and injects faults; implements ``FaultInjector``. The ``kill`` callback kills the
+    operator under test immediately, and ``user`` is that operator's username.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class RequestInterceptor:
         """While this is not None, the test's delete requests wait for this event."""
         self._needs_checkpoint = False
         self._test_writes = 0
-        """The number of the test's in-flight writes."""
+        """The number of unanswered write requests that come from the test rather than the operator."""
         self._cluster = cluster
         self._injection = injection
         self._meter = meter
@@ -103,7 +103,9 @@ class RequestInterceptor:
         return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
 
     def record_response(self, request: LoggedRequest) -> None:
-        """Records the operator's requests that authorization denied, which never reach ``disturb``."""
+        """Records a request of the operator if it was denied with 403. Such requests are rejected before
+        fault injection sees them.
+        """
         if request.status == 403 and request.user == self._user:
             self._forbidden.add(_format_permission(request))
 
@@ -167,9 +169,7 @@ class RequestInterceptor:
     # -- reads
 
     async def _intercept_read(self, call: InterceptedCall, send: Callable[[], Awaitable[T]]) -> T:
-        """Sends the read first and injects any fault afterwards, because the read's result determines whether
-        the fault applies.
-        """
+        """Sends the read request before injecting any fault, because whether a fault applies depends on the result."""
         try:
             response = await send()
         except NotFoundError:
@@ -180,15 +180,15 @@ class RequestInterceptor:
         return response
 
     def _record_read(self, call: InterceptedCall, *, has_found: bool) -> None:
-        """Records the read, and raises the injected error if the read is the fault's target."""
+        """Records a read request. If the injected fault targets this read, raises the fault's error."""
         request = call.request
         if self._masks.is_ignored(request.resource.kind) or self._is_leader_election_lock(call):
             return
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # Count the test's changes, including a write in flight: the operator may react to that write before
-        # the test gets the response.
+        # Count the changes that the test has made so far. Include a write in flight, because the operator may
+        # react to it before the test gets the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -203,7 +203,8 @@ class RequestInterceptor:
             self._needs_checkpoint, self.gate = False, asyncio.Event()
         if self.gate is not None:
             deadline = self._cluster.loopback.interceptor.deadline
-            with deadline.suspended() if deadline else nullcontext():  # settling may take minutes
+            # the cluster may take minutes to become idle
+            with deadline.suspended() if deadline else nullcontext():
                 await self.gate.wait()
 
     def release_test_from_checkpoint(self) -> None:
@@ -228,19 +229,20 @@ class RequestInterceptor:
         )
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
-        self.record_secret_values(request.body)  # the client may log the Secret even if the write fails
+        # before sending, as the client may log a Secret even if the write fails
+        self.record_secret_values(request.body)
         first_action = self._injection.action_for_write(write)
         try:
             await self._inject_before_write(first_action, call, by)
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # A 403 at this point probably comes from admission, so it is not a missing permission. The
-            # exception is RBAC's privilege escalation error ("not currently held").
+            # Don't report this 403 as a missing RBAC permission, because it probably comes from admission.
+            # Only the privilege escalation error ("not currently held") comes from RBAC here.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
             if self._injection.end_staleness_on_conflict(refused):
-                self.changes += 1  # resets the quiet timer, giving the operator time to retry
+                self.changes += 1  # counts as activity, so that the run waits for the operator to retry
                 self.flush_held_events(write.ref.kind)
             raise
         write = self._with_status_and_changed_fields(write, call, is_generated=is_generated)
@@ -266,8 +268,8 @@ class RequestInterceptor:
             self._injection.mark_started()
             raise RuleSpec(action="fail", status=500).build_error(call)
         if action == "conflict" and _has_resource_version_precondition(request):
-            # Cause a real conflict instead of faking a 409, because the operator may wait for the watch event
-            # of the conflicting write before it retries.
+            # Cause a real conflict by writing to the object. A faked 409 would not do, because the operator
+            # may wait for a watch event before it retries.
             self._injection.mark_started()
             await bump_resource_version(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
@@ -279,8 +281,8 @@ class RequestInterceptor:
             self._injection.old_revision = await self._cluster.store.current_revision()
 
     async def _send_with_webhook_retries(self, send: Callable[[], Awaitable[T]]) -> T:
-        """Sends a write by the test, retrying while the killed operator's webhooks are down. The fault causes
-        that outage, so it must not fail the test.
+        """Sends one of the test's writes, and retries it while the operator's webhooks are down. The injected
+        fault killed the operator on purpose, so this outage must not fail the test.
         """
         while True:
             try:
@@ -288,7 +290,8 @@ class RequestInterceptor:
             except ApiError as error:
                 if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
-            # Don't count this write as in flight, or it would delay the operator's restart.
+            # Don't count this write as pending during the sleep, because pending writes delay the operator's
+            # restart.
             self.unanswered -= 1
             try:
                 await asyncio.sleep(_WEBHOOK_RETRY_SECONDS)
@@ -375,11 +378,13 @@ class RequestInterceptor:
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
     def flush_held_events(self, kind: str = "") -> None:
-        """Delivers the withheld events of one kind, or of all kinds. For the ``hide`` fault, drops the events
-        and expires the watches instead.
+        """Delivers the watch events that were withheld from the operator, optionally only those of one
+        ``kind``.
+
+        If the injected fault is ``hide``, drops the events and expires the watches instead.
         """
-        # Deliver events first for the kinds that the test writes. The operator then sees a custom resource's
-        # new spec before it sees the resulting child objects.
+        # Start with the kinds that the test writes, so that the operator sees a custom resource's new spec
+        # before it sees the resulting child objects.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
         held = [(each, cast("InterceptedWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):

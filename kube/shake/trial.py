@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # Serving HTTPS creates 50 more objects. Enable it even in the setup cluster, so that all trials inherit
-    # those objects from its snapshot.
+    # Serving HTTPS creates 50 more objects. Enable it even in the cluster that only runs the setup, so that
+    # the later runs get those objects from that cluster's snapshot.
     if settings.uses_external_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -110,8 +110,8 @@ async def open_trial(
 ) -> AsyncIterator["FaultInjectionTrial"]:
     """Sets up a trial, and removes its cluster, processes and files on exit.
 
-    ``learned`` holds the baseline runs so far. ``is_patient`` makes the run wait the full ``patience``
-    timeout for late operator activity.
+    ``learned`` holds the fault-free baseline runs so far. With ``is_patient``, the run waits for the whole
+    ``--patience`` timeout, in case the operator acts late.
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
@@ -190,7 +190,8 @@ class FaultInjectionTrial:
         patience = settings.baseline_quiet_seconds if fault is None else settings.patience
         limits = TrialTimeouts(
             quiet=settings.quiet,
-            # Wait slightly longer than --patience, in case the operator polls at exactly that interval.
+            # Wait slightly longer than the --patience timeout, in case the operator polls at exactly that
+            # interval.
             patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
             if is_patient
             else patience,
@@ -208,10 +209,11 @@ class FaultInjectionTrial:
         self._checkpoints: list[RecordedRun] = []
 
     async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the trial. Raises ShakeSetupError if a program can't be started.
+        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started.
 
-        ``number`` dummy writes come first, to shift the resourceVersions. Fields derived from a
-        resourceVersion then differ between baseline runs, so comparisons learn to ignore them.
+        It first makes ``number`` dummy writes, to shift the resourceVersions. Any field derived from a
+        resourceVersion then varies between the fault-free baseline runs, and is therefore ignored in
+        comparisons.
         """
         for _ in range(number):
             await bump_resource_version(
@@ -233,8 +235,8 @@ class FaultInjectionTrial:
             self._injection.end_fault()
             self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
-            # If the test is blocked on a delete request, leave it blocked, so that a replay shows the cluster
-            # as it was before the deletion.
+            # If the test's delete request is being held back, don't release it. The user can then inspect a
+            # replayed trial in its state before the deletion.
             await self.test.stop()
 
     def _observe_operator_and_test(self) -> OperatorAndTestStatus:
@@ -311,7 +313,7 @@ class FaultInjectionTrial:
         return None
 
     def _has_baseline_for_this_checkpoint(self) -> bool:
-        """Returns whether the baseline runs have a recorded state for this point in the test."""
+        """Returns whether the fault-free runs recorded a cluster state to compare with at this point in the test."""
         has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._baseline_runs)
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)
 

@@ -98,7 +98,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         limited.
         """
         self._minute = (0, 0.0)
-        """The iteration count and the time at the start of the current one-minute window."""
+        """The (iteration count, virtual time) at the last livelock check."""
         self._due: deque[_CallbackHandle] = deque()
         self._timers: list[tuple[float, int, _CallbackHandle]] = []
         """A heap of (deadline, sequence number, handle) tuples."""
@@ -217,8 +217,8 @@ UNSUPPORTED_METHODS = (
     *("create_unix_server", "connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"),
     *("subprocess_exec", "subprocess_shell"),
 )
-"""The event loop methods that do real I/O. Each raises UnsupportedIOError as soon as it is called, without
-being awaited.
+"""The event loop methods that do real I/O, which the virtual-time loop does not support. Calling one raises
+UnsupportedIOError immediately, even before it is awaited.
 """
 
 for _name in UNSUPPORTED_METHODS:

@@ -94,9 +94,10 @@ class _TxnPlan(msgspec.Struct, frozen=True):
 
 
 class StateMachine:
-    """The replicated state. Other code may read the attributes, but only ``apply`` modifies them.
+    """The state that Raft replicates. Other code may read the attributes, but only the ``apply`` method
+    modifies them.
 
-    ``members`` is empty if all members of the store run in one process.
+    The ``members`` table is empty if all members of the store run in one process.
     """
 
     def __init__(self, now: Callable[[], float], min_lease_ttl: int = 1) -> None:
@@ -170,7 +171,7 @@ class StateMachine:
         self._delete([op.key], prev_kv=False)
         return OptimisticResult(True, kv.revision)
 
-    # ---- writes within the current revision
+    # ---- writes that don't increment the revision themselves
 
     def _put(self, op: Put) -> PutResult:
         kv = self.kv
@@ -272,7 +273,7 @@ class StateMachine:
                 self._validate_txn_range_revisions(op)
 
     def _execute_txn_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
-        """``before`` is the store's revision before the txn. All writes of the txn get the next revision."""
+        """Executes a transaction's operations. All of its writes get the revision ``before + 1``."""
         kv = self.kv
         responses: list[OpResult] = []
         for op in plan.ops:

@@ -37,7 +37,7 @@ UNENCODABLE = (TypeError, ValueError, OverflowError, RecursionError)
 
 
 class _ConfChange(msgspec.Struct, frozen=True, tag="ConfChange", array_like=True):
-    """The decoded form of ``ConfChange``, with ``context`` typed as this store uses it."""
+    """A copy of ``ConfChange`` that is used for decoding. It declares the concrete type of the ``context`` field."""
 
     changes: tuple[ConfChangeSingle, ...] = ()
     transition: str = "auto"
@@ -65,9 +65,11 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 
 
 def encode_entry_payload(data: object) -> bytes:
-    """Encodes a log entry's payload, or raises CodecError. Valid payloads are:
+    """Encodes a log entry's payload, or raises CodecError.
+
+    Valid payloads are:
     - None
-    - a request in which no put has a ``note``
+    - a request whose puts have no ``note`` (an in-process object attached by the writer)
     - a ConfChange whose context is None or a tuple of MemberInfo
     """
     try:

@@ -39,8 +39,8 @@ def find_divergent_members(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
     """Returns the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)`` if there is no
     majority.
 
-    Hashes with different compact revisions can't be compared, so only those with the most common one count.
-    Ties go to the newest revision.
+    Hashes are comparable only if they have the same compact revision. Only the members with the most common
+    compact revision are compared (the newest one, if there is a tie).
     """
     compactions = Counter(made.compact_revision for made in hashes.values())
     if not compactions:

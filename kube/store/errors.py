@@ -162,7 +162,7 @@ class LeaseExistsError(StoreError):
 
 @dataclass(eq=False)
 class LeaseTTLTooLargeError(StoreError):
-    """``ttl`` is in seconds."""
+    """The requested lease TTL (``ttl``, in seconds) exceeds the maximum."""
 
     code = Code.OUT_OF_RANGE
     message = "etcdserver: too large lease TTL"
@@ -178,7 +178,9 @@ class NoLeaderError(StoreError):
 
 @dataclass(eq=False)
 class NotLeaderError(StoreError):
-    """``leader`` is the ID of the leader known to this member, or 0 if it knows of no leader."""
+    """The request needs the leader, but this member is not the leader. ``leader`` is the leader's ID, or 0 if
+    it is unknown.
+    """
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: not leader"
@@ -262,7 +264,7 @@ class DiskFullError(NoSpaceError):
 
 @dataclass(eq=False)
 class BadLeaderTransfereeError(StoreError):
-    """``target`` is not a voter, or is the leader itself."""
+    """Leadership can't be transferred to the member ``target``, because it is not a voter or is already the leader."""
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: bad leader transferee"
@@ -277,7 +279,7 @@ class UnhealthyClusterError(StoreError):
 
 
 class NotEnoughStartedMembersError(StoreError):
-    """After this membership change, too few members would have started to form a quorum."""
+    """The membership change was rejected, because the members that have started would be too few for a quorum."""
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: re-configuration failed due to not enough started members"

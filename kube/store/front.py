@@ -49,8 +49,8 @@ SWEEP_INTERVAL_SECONDS = 0.5
 WATCHES_PER_ITERATION = 256
 """The maximum number of watches that receive postponed events in one event loop iteration (see ``mvcc.watchable``)."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
-"""New requests wait while the uncommitted requests add up to at least this many bytes. This also limits the
-size of the leader's input queue.
+"""The limit on the total size of uncommitted requests, in bytes. Once it is reached, new requests wait. This
+also bounds the Raft leader's input queue.
 """
 HASH_PAUSE = 0.02
 """Seconds to pause between hashing steps in a corruption check, so that the check uses only about 10% of the
@@ -123,8 +123,8 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """The futures of callers that are waiting for a leader change. The periodic timeout check also
-        resolves these futures.
+        """The futures of callers that are waiting for a leader change. They are also resolved periodically,
+        so that the callers can time out.
         """
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
@@ -275,7 +275,9 @@ class StoreFrontend(MemberObserver, ABC):
 
     @abstractmethod
     def _update_leader(self) -> None:
-        """Updates ``_leader`` and ``serving`` after a change, and wakes the callers that are waiting for a leader."""
+        """Updates the ``_leader`` and ``serving`` attributes when leadership may have changed, and wakes the
+        callers that are waiting for a leader.
+        """
 
     # ---- proposals
 
@@ -350,7 +352,9 @@ class StoreFrontend(MemberObserver, ABC):
             self._alarming = True
             try:
                 await self.activate_alarm(alarm)
-            except StoreError as error:  # the alarm is tried again when the next request exceeds the quota
+            except (
+                StoreError
+            ) as error:  # the next request that exceeds the quota tries to raise the alarm again
                 self._log.error("alarm could not be raised", error=str(error))
             finally:
                 self._alarming = False
@@ -458,7 +462,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._on_raft_activity()
         await changed
 
-    # ---- sweeps and closing
+    # ---- request timeouts and closing
 
     async def _run_request_timeout_loop(self) -> None:
         while True:

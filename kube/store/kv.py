@@ -82,8 +82,8 @@ class Event(msgspec.Struct, frozen=True):
     prev_kv: KeyValue | None = None
     """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
-    """An arbitrary object that the writer attached to the put. Only live events in the writer's process have
-    it; replayed events don't.
+    """An arbitrary object that the writer attached to its put request. It is missing from events that are
+    replayed from history or delivered in another process.
     """
 
     @property
@@ -400,7 +400,8 @@ class WatchFilter(IntEnum):
 class WatchBatch(msgspec.Struct, frozen=True):
     """Watch events in revision order. The events of one revision are always in the same batch.
 
-    CompactedError and SlowWatcherError carry the revision to resume from.
+    If the ``error`` field is a CompactedError or SlowWatcherError, that error has the revision to resume
+    from.
     """
 
     events: tuple[Event, ...]
@@ -408,12 +409,14 @@ class WatchBatch(msgspec.Struct, frozen=True):
     revision: int
     """The revision up to and including which all events have now been delivered."""
     error: StoreError | None = None
-    """The error that ended the watch. Set only in the last batch, and not after ``cancel``."""
+    """The error that ended the watch. Only the last batch can have one, and cancelling the watch does not set it."""
 
 
 WatchSink: TypeAlias = Callable[[WatchBatch], None]
-"""A callback for watch batches. It is called in the loop iteration that applies the revision, before the
-writer's await returns, and must not block. If it raises, the exception is logged and its watch is closed.
+"""A callback that receives a watch's event batches. It must not block.
+
+It is called in the event loop iteration that applies a write, before that write returns. If it raises, the
+exception is logged and the watch is closed.
 """
 
 
@@ -455,8 +458,11 @@ class Watcher(Protocol):
         sink: WatchSink | None = None,
         patient: bool = False,
     ) -> WatchStream:
-        """Watches [key, range_end) from ``start_revision``; 0 means future changes only. A compacted revision
-        causes CompactedError on the stream or sink. A future revision makes the watch wait.
+        """Watches the keys in [key, range_end), starting at ``start_revision``. Revision 0 means only future
+        changes.
+
+        If the revision has been compacted, the stream or sink receives CompactedError. If it is in the
+        future, the watch waits for it.
 
         - ``sink``: is called with each batch. An in-process store delivers past events before this call
           returns.

@@ -19,7 +19,7 @@ MAX_TTL = 9_000_000_000
 REVOKE_RETRY = 3.0
 """Seconds to wait before trying again to revoke an expired lease (etcd's expiredLeaseRetryInterval)."""
 _STALE_HEAP_SLACK = 1024
-"""The number of stale heap entries that is always tolerated before the heap is rebuilt."""
+"""The heap of lease deadlines is not rebuilt until it has more than this many obsolete entries."""
 
 
 def minimum_lease_ttl(election_timeout: float) -> int:

@@ -71,7 +71,9 @@ async def _raise_empty_key_error() -> OptimisticResult:
 
 
 class LocalStore(RangeReader):
-    """Implements ``kv.Store``. The caller starts the members through ``front``."""
+    """The ``kv.Store`` implementation that runs in this process. The caller must start the store's Raft
+    members through the ``front`` attribute.
+    """
 
     def __init__(
         self,
@@ -216,7 +218,8 @@ class LocalStore(RangeReader):
             except LeaseExistsError:
                 if lease:
                     raise
-                continue  # ID collision: after a restart, a seeded store may generate the same IDs again
+                # the random ID is taken, because a seeded generator may repeat its IDs after a restart
+                continue
             assert isinstance(result, LeaseGrant)
             return result
 

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from kube.store.wal.storage import WalStorage
 
 PRUNE_BATCHES = 100
-"""The approximate number of batches over which the memory of compacted revisions is freed."""
+"""After a compaction, old revisions are removed from memory in about this many batches."""
 MAX_PRUNE_BATCH_SIZE = items_per_time_slice(1)
 """The maximum number of changes pruned in one batch."""
 RESTORE_BATCH_SIZE = items_per_time_slice(1)
@@ -74,7 +74,7 @@ class TransferLeadership(msgspec.Struct, frozen=True):
 
 
 class PruneCompactedRevisions(msgspec.Struct, frozen=True):
-    """Free the memory of one batch of compacted revisions."""
+    """Asks a store member to free the next batch of old revisions after a compaction."""
 
 
 Input: TypeAlias = (
@@ -104,7 +104,7 @@ class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberObserver(Protocol):
-    """Receives notifications from a member. They are sent at the end of ``handle``.
+    """Receives notifications from a store member, at the end of each ``Member.handle`` call.
 
     ``on_members_changed``, ``on_snapshot_installed`` and ``on_reads_ready`` are not used if all members run
     in one process.
@@ -250,7 +250,7 @@ class Member:
         self._members = self.machine.members
         self._noticed_term = self.applied_term
         self.pruning = True
-        """Whether compacted revisions may still use memory that ``PruneCompactedRevisions`` can free."""
+        """Whether compacted revisions may still be in memory. A ``PruneCompactedRevisions`` message frees them."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
         self._handlers: dict[type, Callable[[Any], object]] = {
             Tick: self._handle_tick,
@@ -321,8 +321,8 @@ class Member:
         return self.unsettled
 
     def resume_after_storage_sync(self) -> bool:
-        """Resumes where ``handle`` stopped, after the storage has been synced. Returns True if the member
-        must wait again.
+        """Continues the Raft processing that ``handle`` paused to wait for a disk sync. Returns True if the
+        member must wait again.
         """
         ready = self._ready
         snapshot = None if ready is None else ready.snapshot
@@ -411,10 +411,12 @@ class Member:
             # them in memory.
             self._snapshot_due = self.applied_index
 
-    # ---- Ready
+    # ---- processing Raft's output (Ready)
 
     def _process_raft_ready(self) -> None:
-        """Processes each Ready in turn, stopping at the first that needs a disk sync."""
+        """Processes Raft's batches of pending work (``Ready``) in order. Stops at the first batch that needs
+        a disk sync.
+        """
         node, storage, disk = self.node, self.storage, self._disk
         end = self.applied_index + APPLY_BATCH_SIZE
         while (ready := node.ready()) is not None:
@@ -437,7 +439,7 @@ class Member:
             if not node.advance():
                 break
             if disk is not None and self.applied_index >= end:
-                self.unsettled = True  # many entries were applied, so let other tasks run
+                self.unsettled = True  # many entries were applied, so let other tasks run and continue later
                 return
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
@@ -456,7 +458,7 @@ class Member:
             self._apply_committed_entries(synced)
 
     def _process_raft_ready_after_fsync(self, ready: Ready) -> None:
-        """Finishes processing the Ready that ``_process_raft_ready_before_fsync`` started, once the sync is complete."""
+        """Does the part of a ``Ready`` (a batch of Raft output) that had to wait for the disk sync."""
         if not ready.early:
             self._transport.send(ready.messages)
         self._apply_ready(
@@ -486,10 +488,10 @@ class Member:
             self.pruning = True
 
     def _execute_entries(self, entries: list[Entry]) -> list[tuple[PendingProposal, object]]:
-        """Applies entries to the state machine, and returns (proposal, result) pairs.
+        """Applies log entries to the state machine, and returns (proposal, result) pairs.
 
-        Each proposal is returned only by the first in-process member to apply its entry, so that the client
-        gets one response.
+        If several members run in this process, only the first to apply an entry returns its proposal, so that
+        the client gets one response.
         """
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending

@@ -32,8 +32,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     """The store's members, sorted by ID. ``removed`` holds the sorted IDs of former members, which can't be
     reused.
 
-    A ConfChange carries the MemberInfo of each added or updated member in its ``context``. ADD_NODE without a
-    MemberInfo promotes a learner.
+    A Raft configuration change that adds or updates a member carries the MemberInfo in its ``context`` field.
+    An ADD_NODE change without a MemberInfo promotes a learner.
     """
 
     members: tuple[MemberInfo, ...] = ()
@@ -57,8 +57,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     # ---- changes applied from the log
 
     def validate_change(self, change: ConfChange) -> None:
-        """Validates a change. Raises MemberNotFoundError (including for a removed ID), MemberExistsError,
-        PeerURLExistsError, MemberNotLearnerError or TooManyLearnersError.
+        """Validates a membership change. Raises MemberNotFoundError (also for the ID of a removed member),
+        MemberExistsError, PeerURLExistsError, MemberNotLearnerError or TooManyLearnersError.
         """
         self.with_change(change)
 

@@ -1,10 +1,10 @@
-"""Tracks proposals that are waiting for their log entry to be applied.
+"""Tracks Raft proposals that are waiting for their log entry to be applied.
 
 An accepted proposal is identified by the term and index of its log entry, which Raft never reuses. The first
 member in this process that applies the entry returns the result.
 
-Once an entry of a newer term is applied, older proposals can never be applied, so they are safely retried. A
-proposal that merely timed out is not retried, because it may still be applied.
+Once an entry from a newer term has been applied, the proposals still pending from older terms are lost for
+good, so they are retried. A proposal that merely timed out is not retried, because it may still be applied.
 """
 
 import asyncio
@@ -23,8 +23,7 @@ class PendingProposal(msgspec.Struct, eq=False):
 
     - ``owner``: the only member that may append the request to the log.
     - ``term``: the term of the request's log entry, or 0 until it is appended.
-    - ``deadline``: the store numbers its periodic timeout checks, and fails the request at the check with
-      this number.
+    - ``deadline``: when the request times out, as a count of the store's periodic timeout checks.
     """
 
     request: Request | ConfChange
@@ -55,7 +54,9 @@ class PendingProposals:
 
     def __init__(self, retry: Callable[[PendingProposal], None]) -> None:
         self.pending: dict[tuple[int, int], PendingProposal] = {}
-        """Proposals keyed by (term, index). The member that applies an entry removes and completes its proposal."""
+        """The proposals that are waiting to be applied, keyed by the (term, index) of their Raft log entry.
+        The member that applies the entry removes and completes the proposal.
+        """
         self._retry = retry
         self._term = 0
         """The newest term of an applied entry."""

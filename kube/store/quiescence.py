@@ -1,8 +1,9 @@
 """Decides when in-process members can stop receiving Raft ticks.
 
 Ticks let a follower detect a silent leader, and let a leader detect lost quorum or an expired lease. Members
-in one process can't lose contact with each other. They need ticks only while a request is pending or a lease
-is about to expire, so an idle store sets no timer. This is modeled on CockroachDB's quiescent ranges.
+in one process can't lose contact with each other, so they need ticks only while a request is pending or a
+lease is about to expire. An idle store therefore sets no timer. This is modeled on CockroachDB's quiescent
+ranges.
 """
 
 import asyncio
@@ -12,12 +13,14 @@ from collections.abc import Callable
 from kube.base.clock import Cancellable, TimerSource
 
 _RESOLUTION = 0.001
-"""A timer that fires up to this many seconds early is treated as due. Rescheduling it would cause a busy loop."""
+"""A timer that fires up to this many seconds early counts as on time. Setting a new timer for such a short
+remainder would cause a busy loop.
+"""
 
 
 class IdleRaftTickPauser:
-    """Pauses ticks while the store is idle. ``wanted_in`` returns the seconds until the next tick is needed,
-    or infinity if only a new request would need one.
+    """Pauses Raft ticks while the store is idle. The ``wanted_in`` callback returns the seconds until the
+    next tick is needed, or infinity if none is needed until a new request arrives.
     """
 
     def __init__(self, tick: float, wanted_in: Callable[[], float], timeline: TimerSource) -> None:
@@ -30,7 +33,7 @@ class IdleRaftTickPauser:
         self._timer: Cancellable | None = None
 
     async def wait_until_raft_ticks_needed(self) -> None:
-        """Waits until ticks are needed."""
+        """Waits until the store needs Raft ticks again."""
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
             self._wanted.clear()
@@ -39,8 +42,8 @@ class IdleRaftTickPauser:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Reports a new request. Paused Raft ticks resume only after one tick interval, and only if still
-        needed, because most requests finish sooner.
+        """Reports a new request to the store. If Raft ticks are paused, checks one tick interval later
+        whether they must resume. Most requests finish before then and need no ticks.
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True

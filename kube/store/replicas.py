@@ -1,6 +1,7 @@
-"""The front end for a store whose members all run in this process.
+"""Routes requests to the Raft members of a store that runs entirely in this process.
 
-Linearizable reads need no messages, because the members' terms can be read directly from memory.
+A linearizable read needs no messages to confirm the leader, because each member's term can be read from
+memory.
 """
 
 import math
@@ -26,14 +27,14 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""How many log entries a follower may lag behind the leader (``Config.thrifty``). Followers are then updated
-in batches instead of for every entry.
+"""How many log entries a follower may lag behind the leader (``Config.thrifty``). Allowing a lag lets the
+leader send entries in batches instead of one by one.
 
 The lag is safe, because all members run in one process and fail together.
 """
 CATCH_UP_SECONDS = 8.0
-"""The delay before lagging followers are brought up to date. It is long, so that they don't wake for every
-kubelet heartbeat. In an in-memory store, each write restarts the delay.
+"""The delay before lagging Raft followers are brought up to date. It is long, so that followers don't wake
+for every kubelet heartbeat. If the store is in memory only, each write restarts the delay.
 """
 
 
@@ -48,7 +49,8 @@ class InProcessFrontend(StoreFrontend):
         transport: Transport | None = None,
         directory: "StoreDirectory | None" = None,
     ) -> None:
-        """``transport`` carries the members' messages. The default transport passes them by reference.
+        """``transport`` carries the messages between store members. By default, they are passed in memory
+        without being copied.
 
         Without a ``directory``, the data is lost when the process exits.
         """
@@ -83,8 +85,8 @@ class InProcessFrontend(StoreFrontend):
     # ---- members
 
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
-        """Starts a member. If all members are now running and there is no leader, the first member campaigns
-        immediately.
+        """Starts a store member. Once all members are running, the first one starts an election immediately,
+        unless there is a leader.
         """
         config, replica = self.config, self._replicas[id_]
         raft = Config(
@@ -149,8 +151,9 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_raft_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
-        """Returns whether a tick should advance this member's election timer. The timer is paused in two
-        cases:
+        """Returns whether a Raft tick should advance this member's election timer.
+
+        The timer is paused in two cases:
         - The leader is another member and is waiting for its disk.
         - So many members are waiting for their disks that the rest can't form a quorum.
 
@@ -170,7 +173,7 @@ class InProcessFrontend(StoreFrontend):
         self.quiescence.notify_activity()
 
     def _seconds_until_tick_needed(self) -> float:
-        """Returns the seconds until the members need their next tick; see ``IdleRaftTickPauser``."""
+        """Returns the seconds until the store's members need their next Raft tick."""
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
@@ -195,7 +198,9 @@ class InProcessFrontend(StoreFrontend):
         )
 
     def _seconds_until_follower_catch_up(self, leader: Member) -> float:
-        """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to date."""
+        """Returns the seconds until Raft ticks must resume so that lagging followers catch up, or infinity if
+        no follower lags.
+        """
         applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]
         if not any(each and each.applied_index < applied for each in members):
@@ -209,7 +214,8 @@ class InProcessFrontend(StoreFrontend):
     # ---- proposals
 
     def _start_proposal(self, proposal: PendingProposal) -> None:
-        # Only the first pending proposal has to resume Raft ticks. They continue until none is pending.
+        # Raft ticks keep running while any proposal is pending, so only the first proposal needs to resume
+        # them.
         if len(self._in_flight) == 1:
             self.quiescence.notify_activity()
         self._submit(proposal)
@@ -253,7 +259,8 @@ class InProcessFrontend(StoreFrontend):
     def get_linearizable_member_nowait(self) -> Member | None:
         """Returns the leader if it can serve a linearizable read right away, otherwise None.
 
-        This requires that a majority has seen no newer term, which rules out writes by another leader.
+        It can do so if a majority of the members has seen no newer term, because then no other leader can
+        have committed a write.
         """
         member = self.serving
         if member is None:

@@ -1,8 +1,8 @@
-"""The log request types other than the operations in ``kv.py``, and the validation done before proposing a
-request.
+"""Defines the Raft log's request types, except for the key-value operations in ``kv.py``. Also validates
+requests before they are proposed.
 
-The ``note`` of a ``Put`` is never written to the log, because it is meaningful only in this process. It is
-kept in the pending proposal instead.
+The ``note`` field of a ``Put`` is never written to the log, because it is meaningful only in this process. It
+is kept in the pending proposal instead.
 """
 
 from enum import IntEnum
@@ -48,7 +48,7 @@ class Compact(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
 
 
 class LeaseGrantRequest(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """``ttl`` is in seconds."""
+    """A request to create a lease that expires after ``ttl`` seconds."""
 
     id: int
     ttl: int
@@ -66,7 +66,9 @@ class AlarmAction(IntEnum):
 
 
 class AlarmRequest(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """When alarms are deactivated, member 0 stands for all members, and type NONE for all types."""
+    """A request to activate or deactivate an alarm. When deactivating, member ID 0 means all members, and
+    alarm type NONE means all types.
+    """
 
     action: AlarmAction
     alarm: Alarm
@@ -169,7 +171,9 @@ def has_writes(txn: Txn) -> bool:
 
 
 def without_put_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
-    """Returns a copy of the txn whose puts have no ``note``. The removed notes are stored in ``notes`` by key."""
+    """Returns the txn with the ``note`` field (a payload for in-process watches) removed from each put. The
+    removed values are added to ``notes``, by key.
+    """
     if not _has_put_with_note(txn):
         return txn
     return Txn(txn.compares, _strip_put_notes(txn.success, notes), _strip_put_notes(txn.failure, notes))
@@ -249,7 +253,9 @@ def _collect_non_conflicting_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, No
 
 
 def _merge_smaller_dict_into_larger(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
-    """Merges the smaller dict into the larger and returns it, so that deeply nested txns rarely copy keys."""
+    """Merges the smaller dict into the larger one, and returns the larger one. Merging in this direction
+    keeps copying low for deeply nested transactions.
+    """
     larger, smaller = (other, one) if len(one) < len(other) else (one, other)
     larger |= smaller
     return larger

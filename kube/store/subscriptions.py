@@ -15,8 +15,8 @@ from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 CATCH_UP_BATCH_SIZE = 2_000
 """The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
-"""A watch fails with SlowWatcherError once its unread events exceed this count. ``MAX_BYTES`` similarly
-limits the size of unread live events.
+"""A watch fails with SlowWatcherError if it has more unread events than this. Their total size, excluding
+replayed history, is limited by ``MAX_BYTES``.
 """
 PROGRESS_SECONDS = 10.0
 """A watch with ``progress_notify`` gets a bookmark after at most this many seconds without other batches."""
@@ -54,7 +54,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """The number of periodic bookmark checks since this watch last received a batch."""
+        """How many periodic bookmark checks have passed since this watch last received events or a bookmark."""
         self.over = False
         self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
@@ -67,7 +67,7 @@ class Subscription:
         return self._watch is None or self._watch.group is None
 
     def attach(self, store: WatchableStore) -> RangeWatcher:
-        """Resumes the watch on ``store``. The caller must then call ``catch_up``."""
+        """Resumes the watch on ``store``. The caller must then call the ``catch_up`` method to deliver past events."""
         self.detach()
         if self.next_revision <= 0:
             self.next_revision = store.kv.revision + 1
@@ -84,8 +84,8 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # Skip ahead as far as is safe. An idle watch could not resume from its last event, because that
-            # revision may be compacted.
+            # Remember the latest revision from which the watch can resume without missing events. The
+            # revision of its last event may be so old that it has been compacted.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
@@ -133,13 +133,15 @@ class Subscription:
 def create_stream(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
 ) -> "SinkWatchHandle":
-    """Returns the stream for a new watch. If there is no ``sink``, the stream buffers the events."""
+    """Returns the stream object for a new watch. Without a ``sink`` to receive the events, the stream buffers
+    them until they are read.
+    """
     require_non_async_function("the sink of a watch", sink)
     return (BufferedWatchStream if sink is None else SinkWatchHandle)(subscription, cancelled)
 
 
 class SinkWatchHandle:
-    """The handle of a watch whose batches go to a sink."""
+    """The handle of a watch that delivers its events to a callback (the sink)."""
 
     def __init__(self, subscription: Subscription, cancelled: Callable[[Subscription], None]) -> None:
         self._subscription = subscription
@@ -225,13 +227,15 @@ class Subscriptions:
         self.home: WatchableStore | None = None
         self._bookmarks_wanted = asyncio.Event()
         self._purge_at = 0
-        """When the number of watches exceeds this, ``add`` removes the watches that have failed."""
+        """The number of watches above which the ``add`` method next removes the ones that have ended."""
 
     def __len__(self) -> int:
         return sum([not subscription.over for subscription in self._all])
 
     def add(self, subscription: Subscription) -> None:
-        """Registers a watch. If a member is serving, the caller must then call the subscription's ``catch_up``."""
+        """Registers a watch. If a store member is currently serving watches, the caller must then call
+        ``subscription.catch_up``.
+        """
         if len(self._all) > self._purge_at:
             self._all = {each: None for each in self._all if not each.over}
             self._purge_at = 2 * len(self._all)
@@ -259,7 +263,8 @@ class Subscriptions:
             return
         home.catch_up_unsynced_watches([each.attach(home) for each in subscriptions if not each.over])
         for subscription in subscriptions:
-            # The missed events were delivered above. This call only sends pending progress notifications.
+            # The missed events were already delivered above, so `catch_up` only sends pending progress
+            # notifications.
             subscription.catch_up()
 
     async def send_bookmarks(self, clock: Clock) -> None:
@@ -271,8 +276,9 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def send_bookmarks_to_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each ``progress_notify`` watch that has been idle for ``quiet_limit`` calls of
-        this method. Also removes closed watches.
+        """Sends a bookmark to each idle watch that requested ``progress_notify``, and removes closed watches.
+
+        A watch counts as idle once it has received nothing during ``quiet_limit`` calls of this method.
         """
         for subscription in tuple(self._all):
             if subscription.over:

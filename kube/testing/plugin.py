@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from kube.testing.watchdog import DeadlockWatchdog
 
 _FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
-"""Config stash key: maps each active fixture's name to a function that describes its cluster."""
+"""The pytest stash key of a dict that maps each active fixture's name to a function that describes the
+fixture's cluster.
+"""
 _WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
 _MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
 

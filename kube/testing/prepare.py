@@ -17,7 +17,9 @@ _NON_INHERITED_SETTINGS: Final = ("data_dir", "manifests", "nodes", "snapshot", 
 
 
 class Prepare:
-    """The value of the ``kube_prepare`` fixture. All processes of a test run share ``folder``."""
+    """The callable that the ``kube_prepare`` fixture returns. It caches snapshots of prepared clusters in
+    ``folder``, which all processes of a test run share.
+    """
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder

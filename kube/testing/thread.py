@@ -82,7 +82,9 @@ class BlockingRule(BlockingProxy):
 def _blocking_rule_method(
     method: Callable[Concatenate[Any, P], Rule],
 ) -> Callable[Concatenate[Any, P], BlockingRule]:
-    """Like ``blocking_method``, but wraps the returned rule in a ``BlockingRule``."""
+    """Makes a synchronous version of a method that adds a fault injection rule. The new method returns the
+    rule as a ``BlockingRule``.
+    """
 
     @wraps(method)
     def call_returning_blocking_rule(self: Any, /, *arguments: Any, **keywords: Any) -> BlockingRule:
@@ -123,7 +125,9 @@ class KubeServer(BlockingProxy):
     faults: BlockingFaults
     """Injects faults into requests and watches."""
     published: dict[str, int]
-    """The host port for each entry of ``publish``, under keys such as ``30080/tcp`` or ``node-1:80/tcp``."""
+    """Maps each port in the ``publish`` argument, such as ``30080/tcp`` or ``node-1:80/tcp``, to its port on
+    the host.
+    """
     requests: RequestLog
     """A log of the most recent requests."""
     kubeconfig: str

@@ -13,7 +13,9 @@ from typing import Final, Self
 CHECK_INTERVAL_SECONDS: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""How many checks may find a request waiting on the blocked event loop before the watchdog closes its connection."""
+"""The watchdog closes a request's connection once this many checks have found the request waiting on the
+blocked event loop.
+"""
 _DEBUGGER_FILE_NAMES: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _MAX_REPORTED_FRAMES: Final = 12
@@ -62,7 +64,7 @@ class DeadlockWatchdog:
                 _force_socket_disconnect(each)
 
     def _sockets_with_requests(self) -> list[socket.socket]:
-        # The loop may wake up and close a socket at any moment.
+        # Ignore errors, because the event loop's thread may close a socket at any moment.
         with suppress(OSError, ValueError, KeyError), selectors.DefaultSelector() as selector:
             for each in self._sockets():
                 selector.register(each.fileno(), selectors.EVENT_READ, each)
@@ -84,7 +86,7 @@ def _has_pending_request(readable: socket.socket) -> bool:
     with _duplicate_socket(readable) as copy:
         try:
             return bool(copy.recv(1, socket.MSG_PEEK))
-        except OSError as error:  # recv() fails on a listening socket
+        except OSError as error:  # a listening socket fails here, and counts as having a connection waiting
             return not isinstance(error, ConnectionError | BlockingIOError)
 
 

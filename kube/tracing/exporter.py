@@ -108,7 +108,7 @@ class SpanExporter:
         self._last_error = why
 
     async def aclose(self) -> None:
-        """Flushes the buffer for up to a second, and then closes the receiver."""
+        """Sends the buffered spans for up to a second, and then closes the connection to the trace receiver."""
         self._closing.set()
         self._full.set()
         if self._sending is not None:

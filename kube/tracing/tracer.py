@@ -42,7 +42,9 @@ class CauseWithSpan(Cause, frozen=True, kw_only=True):
 
 
 class SpanInheritingCauseFactory(CauseFactory):
-    """Creates ``Cause`` objects that inherit their parent's span."""
+    """Creates ``Cause`` objects, which record what triggered a piece of work. Each one inherits the trace
+    span of its parent ``Cause``.
+    """
 
     def __init__(self, tracer: "SpanTracer") -> None:
         super().__init__()

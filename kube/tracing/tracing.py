@@ -14,7 +14,9 @@ from kube.tracing.tracer import SpanInheritingCauseFactory, SpanTracer
 
 
 class ClusterTracing:
-    """Tracing for one cluster. The cluster must use ``causes`` to create its ``Cause`` objects."""
+    """Sets up tracing for one cluster. The cluster must create all its ``Cause`` objects with the factory in
+    the ``causes`` attribute.
+    """
 
     def __init__(
         self, wanted: TracingOptions | str, clock: Clock, rng: SeededRandom, metrics: Metrics

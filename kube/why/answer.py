@@ -74,7 +74,9 @@ class Answer(Struct, frozen=True, rename="camel"):
     pod: PodAnswer | None
     """The explanation for the pod, or None if there is no pod."""
     workload: Workload | None = None
-    """Set if the name refers to a workload. ``pod`` is then one of the workload's pods, if it has any."""
+    """The workload, if the user asked about one instead of a pod. The ``pod`` field then explains one of its
+    pods, if it has any.
+    """
     deleted: tuple[Finding, ...] = ()
     """If the pod has been deleted, the reasons why."""
 

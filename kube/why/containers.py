@@ -188,7 +188,8 @@ def _explain_container_creating(evidence: PodEvidence, otherwise: str) -> Findin
     event = evidence.find_last_event(*_SETUP_FAILURE_REASONS, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":
         return Finding("ContainerCreating", otherwise)
-    if event.reason == "Pulling":  # volumes and sandbox are ready by now, even if they failed earlier
+    # pulling starts after volume and sandbox setup, so earlier failures are over
+    if event.reason == "Pulling":
         return Finding("ContainerCreating", f"{otherwise} {event.message}.")
     said = event.message.strip()
     return Finding(

@@ -66,7 +66,7 @@ class SchedulingDecision(Struct, frozen=True, rename="camel"):
     resource_version: str
     """The resourceVersion of the state that was replayed, or "" for the current state."""
     notes: tuple[str, ...] = ()
-    """Caveats on why the explanation may differ from the real decision."""
+    """Reasons why this explanation may differ from the scheduler's actual decision."""
     shortages: tuple[ResourceShortage, ...] = ()
     """The resources that the nodes have too little of, if the pod fits on no node."""
     held_back: str = ""
@@ -136,8 +136,8 @@ def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
 async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
-    """Replays the scheduling of the pod at a resourceVersion. Pass the real scheduler's node as ``chosen``,
-    so that the replay ignores selected-node annotations that name it.
+    """Replays the scheduling of the pod at a resourceVersion. ``chosen`` is the node that the real scheduler
+    picked. The replay ignores PVC selected-node annotations that name this node.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load_cluster_state()
@@ -154,10 +154,11 @@ async def _replay_before_nomination(
     earlier: UnboundPodState | None,
     node: str,
 ) -> tuple[str, SchedulerReplay, Explanation] | None:
-    """Replays the decision in ``earlier``, the state before the pod was nominated to wait for its volumes or
-    devices. Returns (resourceVersion, replay, explanation).
+    """Replays the scheduling decision on ``earlier``, the cluster state from before the pod got a nominated
+    node. Returns (resourceVersion, replay, explanation).
 
-    Returns None if the pod did not fit on ``node`` then, which means that preemption caused the nomination.
+    This is for pods that were nominated while they waited for volumes or devices. If the pod did not fit on
+    ``node`` in that state, the nomination came from preemption instead, and the result is None.
     """
     if earlier is None or earlier.pod is None:
         return None
@@ -168,7 +169,9 @@ async def _replay_before_nomination(
 
 
 def _explain_replay_mismatch(node: str, explanation: Explanation, version: str) -> Iterator[str]:
-    """Yields a note if the real decision differs from the replayed decision, with possible reasons."""
+    """Yields a note with possible reasons if replaying the scheduling decision does not choose the pod's
+    actual node.
+    """
     if version and explanation.nodes and all(each.name != node for each in explanation.feasible_nodes()):
         yield (
             "Another program may have chosen the node, or a scheduler with other settings: --scheduler-config names "

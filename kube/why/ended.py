@@ -29,7 +29,7 @@ _KUBELET_STOP_SIGNALS: Final = (9, 15)
 
 
 _MAX_EVENT_LAG_SECONDS: Final = 2.0
-"""Seconds by which an event's timestamp may lag behind what it reports."""
+"""The maximum seconds between an occurrence and the timestamp of the Event that reports it."""
 
 
 def describe_termination(

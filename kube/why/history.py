@@ -21,7 +21,7 @@ class UnboundPodState(Struct, frozen=True):
     """The last state of the pod before it was assigned a node."""
 
     pod: Pod | None
-    """None if the pod was created with a node name."""
+    """The pod before it was bound, or None if it was created with ``spec.nodeName`` already set."""
     resource_version: str
 
 
@@ -51,8 +51,8 @@ async def find_state_before_nomination(
 async def _find_state_before_change(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
 ) -> UnboundPodState | None:
-    """Returns the pod's last state in which ``has_changed`` is false. ``version`` must be a resourceVersion
-    at which it is true.
+    """Returns the pod's last state before ``has_changed(pod)`` became true. ``version`` must be a
+    resourceVersion from after that change.
     """
     meta = pod.metadata
     if not version.isdecimal():  # the server is not backed by etcd

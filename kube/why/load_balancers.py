@@ -8,7 +8,9 @@ from kube.why.evidence import Finding
 
 
 def explain_missing_address(service: Service, events: Sequence[Event]) -> Finding:
-    """``events`` are the Service's events, oldest first."""
+    """Explains why a LoadBalancer Service has no external address. ``events`` are the Service's events,
+    oldest first.
+    """
     if (name := service.spec.load_balancer_class) is not None:
         text = f"The Service has no external address. Only a controller for its loadBalancerClass {name} gives it one."
         return Finding(NO_LOAD_BALANCER, text, "Check that this controller runs.")

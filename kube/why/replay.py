@@ -37,8 +37,9 @@ class SchedulerReplay:
         *,
         chosen: str = "",
     ) -> None:
-        """An empty ``resource_version`` means the current state. Pass the real scheduler's node as
-        ``chosen``, so that the replay ignores selected-node annotations that name it.
+        """``resource_version`` selects the cluster state to replay, and "" means the current state.
+        ``chosen`` is the node that the real scheduler picked. The replay ignores the selected-node
+        annotations on PVCs that name this node.
         """
         self._client = client
         self._pod = pod
@@ -59,11 +60,13 @@ class SchedulerReplay:
         return self._caches.setdefault(kind, Indexer())
 
     async def load_cluster_state(self) -> None:
-        """Raises ApiError if the nodes or pods can't be read."""
+        """Loads the nodes, the pods and the other objects that the scheduler plugins need. Raises ApiError if
+        the nodes or pods can't be read.
+        """
         framework = self.scheduler.cycles[self._pod.spec.scheduler_name].framework
         framework.load_plugins_for_pod(self._pod)
         with suppress(Exception):  # a failing plugin is reported later, in the explanation
-            framework.run_pre_enqueue(self._pod)  # called so that the plugins request their listers
+            framework.run_pre_enqueue(self._pod)  # makes the plugins request the kinds that they need
         await self._load_requested_kinds()
         for kind in (Node, Pod):
             self._get_lister(kind)
@@ -103,11 +106,11 @@ class SchedulerReplay:
             await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Removes the selected-node annotation that the real scheduling decision put on one of the pod's
-        PVCs.
+        """Returns the PVC without the selected-node annotation, if the scheduler added it for the pod being
+        explained.
 
-        The replayed state can already have the annotation, because the kube-actors scheduler updates PVCs
-        before the pod.
+        The scheduler annotates PVCs before it binds the pod, so the annotation can exist while the pod is
+        still unbound.
         """
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)

@@ -49,7 +49,8 @@ async def describe_last_state(
     report = _UnreadyReportBuilder(client, logs, namespace)
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
-        # The object may exist after all, if the wait timed out before the server's first response.
+        # ``last`` is also None if the wait timed out before the server responded, so check whether the object
+        # exists.
         if last is None:
             listed = await client.list(
                 resource, namespace=namespace, field_selector=fields.equality_selector("metadata.name", name)
@@ -91,8 +92,8 @@ async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
 
 
 class _UnreadyReportBuilder:
-    """Collects the report's lines for each object. The first line for an object must make sense on its
-    own.
+    """Builds the report on objects that are not ready, with one block of lines per object. The first line of
+    each block must make sense on its own.
     """
 
     def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
@@ -122,7 +123,9 @@ class _UnreadyReportBuilder:
         )
 
     async def _list_objects_of_kind(self, kind: Any, **options: Any) -> Sequence[Any]:
-        """Returns an empty result on errors. Errors other than Forbidden and NotFound are added to the report."""
+        """Lists the objects of a kind, or returns an empty result if that fails. The error is added to the
+        report, unless it is Forbidden or NotFound.
+        """
         try:
             return (await self._client.list(kind, **{"namespace": self._namespace, **options})).items
         except ApiError as error:

@@ -31,10 +31,10 @@ def collect_strings_to_redact(secrets: Iterable[Secret]) -> set[str]:
 
 
 def redact(text: str, secrets: Collection[str]) -> str:
-    """Replaces the ``secrets`` (see ``collect_strings_to_redact``) with asterisks. Very short values are replaced
-    only where they form a whole word.
+    """Replaces each of the ``secrets`` in the text with asterisks. Very short secrets are replaced only where
+    they form a whole word.
 
-    Call this before truncating the text, or part of a value could remain visible.
+    Call this before truncating the text, or part of a secret could remain visible.
     """
     found = sorted((each for each in secrets if each in text), key=len, reverse=True)
     patterns = (re.escape(each) if len(each) > 3 else rf"(?<!\w){re.escape(each)}(?!\w)" for each in found)

@@ -13,8 +13,8 @@ from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 async def fetch_scheduler_config(
     read: Callable[[str], Awaitable[bytes]], warn: Callable[[str], object]
 ) -> SchedulerConfiguration | None:
-    """Returns the configuration, or None if it is the default or is not published. ``read`` fetches a path
-    from the server.
+    """Returns the scheduler configuration from ``/configz``, or None if it is unavailable or equals the
+    default. ``read`` is a function that GETs a path from the API server.
     """
     try:
         tree = msgspec.json.decode(await read("/configz"))["componentconfig"]

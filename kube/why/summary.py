@@ -55,7 +55,7 @@ class SchedulingDecisionSummary(Struct, frozen=True, rename="camel"):
 
 
 def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> SchedulingDecisionSummary:
-    """``other`` names a node to compare with the pod's node."""
+    """Summarizes a scheduling decision. ``other`` optionally names a node to compare with the pod's node."""
     if other == made.node:
         other = ""
     explanation = made.explanation

@@ -105,7 +105,7 @@ def _explain_pvc(evidence: PodEvidence, name: str, claim: PersistentVolumeClaim 
     elif claim.status.phase != "Bound":
         event = evidence.find_last_event(*_PROVISIONING_EVENT_REASONS, about=name)
         if event is not None and event.reason == _WAIT_FOR_FIRST_CONSUMER_REASON:
-            return  # the PVC will get a volume as soon as a node fits
+            return  # not a problem: the PVC gets its volume once the pod fits on a node
         why = f": {event.message}" if event is not None else "."
         yield Finding(
             f"Claim{claim.status.phase or 'Pending'}", f"Its PersistentVolumeClaim {name} has no volume{why}"

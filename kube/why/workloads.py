@@ -85,7 +85,9 @@ class Workload(Struct, frozen=True, rename="camel"):
 async def explain_workload(
     client: TypedClient, resource: Resource, name: str, namespace: str, now: float
 ) -> tuple[Workload, Pod | None]:
-    """Returns a summary of the workload, and a representative pod from its first group. Raises ApiError."""
+    """Returns a summary of the workload and one representative pod, preferably one that is not ready. Raises
+    ApiError.
+    """
     if resource.kind not in _DESIRED_POD_COUNTS:
         raise bad_request(f"{resource.kind} has no pods of its own; ask for one of: pod, {', '.join(KINDS)}")
     obj: Any = await client.get(resource, name, namespace=namespace)

@@ -1,8 +1,8 @@
 """Advances a cluster's clock from one timer to the next, waiting for the cluster to become idle before each
 jump.
 
-Between jumps, the clock runs at normal speed. Timers therefore still fire while a busy cluster delays the
-next jump, which prevents a deadlock.
+Between jumps, the clock runs at normal speed. This prevents a deadlock if the cluster can only become idle
+after a timer has fired.
 """
 
 import asyncio
@@ -21,10 +21,12 @@ from kube.base.offload import has_pending_thread_calls
 
 IDLE_ITERATIONS: Final = 12
 """The cluster counts as idle after this many event loop iterations without an API request from a component.
-Jumping too early is harmless: unfinished work just appears to take longer, as on a slow machine.
+The clock then jumps ahead. If work is still running, it just appears to take longer, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
-"""Like ``IDLE_ITERATIONS``, but for the start and end of ``advance``, when all pending work must have finished."""
+"""Before and after the clock is advanced, all pending work must finish. The cluster then counts as idle only
+after this many event loop iterations without an API request.
+"""
 _POLL_SECONDS: Final = 0.001
 _ROUNDING_MARGIN_SECONDS: Final = 1e-6
 """Each clock jump goes this many seconds past the timer's deadline, so that rounding errors can't keep the
@@ -53,8 +55,8 @@ def require_clock_jump_support(
 async def advance_clock(
     clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``. ``guard()`` returns the timers' clock, or raises RuntimeError if the
-    cluster is not running.
+    """Implements ``Cluster.advance``. The ``guard`` callback returns the clock that drives the cluster's
+    timers, and raises RuntimeError if the cluster is not running.
     """
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
@@ -65,10 +67,10 @@ async def advance_clock(
     else:
         async with clock.suspend_timers():
             with _ClusterIdleDetector(clock, loopback) as activity:
-                # Let the cluster process recent writes first, because they may set timers that the jump must
-                # include.
+                # Before advancing the clock, let the cluster process recent writes. They may set timers that
+                # must fire during the advance.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # Use the timers' own clock, which stops while the host is stalled.
+                # Measure time on the clock that timers use, which does not count stalls of the event loop.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS

@@ -242,7 +242,7 @@ class ClusterApiServer:
 
     @property
     def reader(self) -> TypedClient:
-        """See ``Cluster.reader``."""
+        """A client that returns cached objects without copying them. See ``Cluster.reader``."""
         return TypedClient(self.loopback.admin_transport(), resources=self.loopback.resources)
 
     @property

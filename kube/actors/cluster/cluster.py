@@ -86,9 +86,11 @@ def _with_signature_of(
 
 @check_argument_types()
 class Cluster:
-    """``async with Cluster(nodes=3) as cluster`` returns when all components are running and every node is
-    Ready. If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
-    returns anyway.
+    """A Kubernetes cluster that runs in this process.
+
+    ``async with Cluster(nodes=3) as cluster`` waits until all components are running and every node is Ready.
+    If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
+    continues.
 
     Takes the fields of :class:`ClusterConfig` as arguments. Raises ``kube.apiserver.server.ListenError`` if
     it can't listen on the address, ``kube.store.wal.disk.DataDirectoryError`` if it can't use the data
@@ -483,8 +485,11 @@ class Cluster:
         return self._cluster_store.etcd_address
 
     def kubeconfig(self, name: str = "kube-actors") -> "Kubeconfig":
-        """Return the administrator's kubeconfig. Its certificate is rotated before it expires, so a program
-        that runs for months must call this again. Raises RuntimeError without ``listen``.
+        """Returns the administrator's kubeconfig. Raises RuntimeError if the cluster was created without
+        ``listen``.
+
+        The certificate is rotated before it expires, so a program that runs for months must fetch the
+        kubeconfig again.
         """
         return self._api.kubeconfig(name)
 

@@ -38,7 +38,7 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 class ClusterComponents:
     """Starts and stops the scheduler and the controller manager.
 
-    - ``machines`` simulates the Nodes that users create.
+    - ``machines`` runs simulated kubelets for Node objects that users create.
     - ``candidacy`` configures leader election. None disables it.
     - ``scheduler`` configures the scheduler. None means the defaults.
     """
@@ -101,7 +101,7 @@ class ClusterComponents:
         )
 
     async def stop(self, system: ActorSystem, name: str) -> None:
-        """Raises KeyError if the component is not running."""
+        """Stops the named component. Raises KeyError if it is not running."""
         if name not in self._running:
             raise KeyError(
                 f"{name!r} is not among the running components: {', '.join(self._running) or 'none'}"
@@ -118,7 +118,7 @@ class ClusterComponents:
 
     def _create_controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
         config, ca = self._config, self._api.authority
-        now = get_non_jumping_clock(clock).now  # TLS validates certificates against the host's clock
+        now = get_non_jumping_clock(clock).now  # certificate dates must ignore clock jumps in tests
         nodes = config.nodes if isinstance(config.nodes, Sequence) else ()
         table = controller_factories(
             ControllerSettings(
@@ -165,7 +165,9 @@ def _create_service_controller(environment: Environment) -> Controller:
 
 
 def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfiguration | None":
-    """Raises ConfigurationError, and OSError for a file that can't be read."""
+    """Loads the scheduler's configuration, or returns None if the defaults apply. Raises ConfigurationError,
+    or OSError if the file can't be read.
+    """
     source = config.scheduler_config
     if source is None and not config.scheduler_plugins:
         return None

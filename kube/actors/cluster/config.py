@@ -49,7 +49,7 @@ else:
         Struct,
         Struct,
         Any,
-    )  # placeholders that avoid importing these rarely used types
+    )  # run-time placeholders, to avoid importing the real types, which are rarely used
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 _DEFAULT_IPV6_POD_CIDR: Final = "fd00:10:244::/48"
@@ -123,8 +123,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     tokens: Mapping[str, UserInfo] | File = field(default_factory=dict)
     """The accepted bearer tokens with their users, or a token file."""
     authentication: AuthenticationOptions | Configuration = AuthenticationOptions()
-    """The authentication settings. A dict may also name key files and a webhook kubeconfig: ``client_ca``,
-    ``signing_key``, ``other_keys``, ``webhook``.
+    """The authentication settings. In a dict, ``client_ca``, ``signing_key``, ``other_keys`` and ``webhook``
+    (a kubeconfig) may be given as file paths.
     """
     authorization: AuthorizationOptions | Configuration = AuthorizationOptions()
     """The authorizers, by default Node and RBAC."""
@@ -137,8 +137,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     dual-stack pods, add a comma and an IPv6 range.
     """
     node_mask: int = 24
-    """The prefix length of each node's pod CIDR in the first range of ``cluster_cidr``. For the second range
-    it is 64.
+    """The prefix length of each node's pod CIDR. In a dual-stack cluster, it applies to the first range of
+    ``cluster_cidr``, and the second range always uses /64.
     """
     node_monitor_period: float = 5.0
     """The seconds between two checks of the nodes' heartbeats."""
@@ -174,8 +174,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     tuning: Tuning = DEFAULT_TUNING
     """The API server's limits and timeouts, which ``kube envtest`` takes from kube-apiserver's flags."""
     serving_certificate: tuple[bytes, bytes] | tuple[File, File] | None = None
-    """The server's certificate and key, as PEM or files. Clients must then trust its CA instead of the CA in
-    ``kubeconfig()``.
+    """The API server's TLS certificate and key, as PEM data or file paths. If set, clients must trust this
+    certificate's CA instead of the CA in ``kubeconfig()``.
     """
     watches_first: bool = False
     """Whether to send a write's watch events before its HTTP response, which keeps client caches fresher.
@@ -397,7 +397,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     @property
     def groups(self) -> tuple[NodeGroup, ...]:
-        """The node groups from both ``simulation`` and ``node_groups``."""
+        """All node groups, from both the ``simulation`` and the ``node_groups`` setting."""
         return *(() if self.script is None else self.script.nodes), *self.node_groups
 
     @property

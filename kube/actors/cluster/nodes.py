@@ -49,8 +49,8 @@ TransportFactory = Callable[[str, UserInfo], Transport]
 
 
 class ClusterNodes:
-    """The nodes of one run of a cluster. Call ``stop_failure_injection`` before the actors stop, and
-    ``aclose`` after.
+    """Manages a cluster's nodes while the cluster runs. On shutdown, call ``stop_failure_injection`` before
+    stopping the actors, and ``aclose`` afterwards.
     """
 
     def __init__(
@@ -94,8 +94,8 @@ class ClusterNodes:
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of each Node restored from a snapshot. Failure injection selects nodes by these labels,
-        which the kubelet's configuration may lack.
+        """The labels of each Node restored from a snapshot. They are used to select nodes for failure
+        injection, because the kubelet's configuration may not have all of them.
         """
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
@@ -171,7 +171,7 @@ class ClusterNodes:
         return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
     async def kill_node(self, name: str) -> None:
-        """Raises KeyError if the node is not running."""
+        """Powers off a node. Raises KeyError if the node is not running."""
         if name not in self._nodes:
             raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         node = self._killed[name] = self._nodes.pop(name)
@@ -194,8 +194,8 @@ class ClusterNodes:
         return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
 
     async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
-        """Prepares the nodes restored from a snapshot, so that their pods' containers are already running
-        when the kubelets start.
+        """Prepares the nodes after a snapshot is restored, so that each kubelet finds its pods' containers
+        already running when it starts.
         """
         self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
         if self._config.script is not None and self._config.script.failures:
@@ -332,7 +332,9 @@ def _create_host_program_runner(
 def describe_container_runtime(
     cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
 ) -> tuple[str, str]:
-    """Implements ``Cluster.runtime``. ``choices`` maps ``auto`` to the chosen runtime and the reason."""
+    """Returns the value of ``Cluster.runtime``. ``choices`` maps the runtime name ``auto`` to the runtime
+    that was chosen for it and the reason for that choice.
+    """
     nodes = Counter(config.runtime or cluster.runtime for config in configs)
     names, reasons = zip(
         *[choices.get(name, (name, "")) for name in nodes or (cluster.runtime,)], strict=True

@@ -45,14 +45,14 @@ async def wait_until_usable(
 
 async def _wait_for_caches(system: ActorSystem) -> None:
     manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
-    if manager is not None:  # no manager runs here if another process is the leader
+    if manager is not None:  # the controller manager runs only in the leader process
         with suppress(ActorStoppedError):  # another process has become the leader
             await manager.ask(WaitSynced(), timeout=STARTUP_TIMEOUT_SECONDS)
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes in ``late`` are Ready and have no not-ready taint. Keeps ``late`` up to date as
-    ``{node name: why it is not ready}``.
+    """Waits until the nodes in ``late`` are Ready and have no not-ready taint. Meanwhile, updates ``late`` in
+    place to map each remaining node's name to the reason it is not ready.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 
@@ -99,6 +99,8 @@ def is_leader_election_request(request: Request) -> bool:
 
 
 def _is_namespace_setup_request(request: Request) -> bool:
-    """Returns whether the request is needed to create the default ServiceAccounts or publish the root CA."""
+    """Returns whether the request is part of setting up the initial namespaces: creating their default
+    ServiceAccounts, publishing the root CA, or the leader election that precedes both.
+    """
     is_content = request.resource.plural in ("serviceaccounts", "configmaps")
     return (is_content and request.namespace in ("", *NAMESPACES)) or is_leader_election_request(request)

@@ -21,7 +21,9 @@ CHECK_INTERVAL_SECONDS: Final = 1.0
 (rejected, or waiting for a webhook) in two consecutive checks.
 """
 TIMEOUT_SECONDS: Final = 20.0
-"""The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""
+"""The total seconds to wait for slow startup steps. It is long enough for the leader election Lease of a
+crashed process to expire.
+"""
 _MAX_REASONS: Final = 3
 
 
@@ -36,8 +38,8 @@ class StartupTaskRunner:
         self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
-        # Task errors are ignored here, because `wait_until_done_or_blocked` or the failing actor reports
-        # them.
+        # The TaskOwner ignores errors, because they are reported elsewhere: by `wait_until_done_or_blocked`,
+        # or by the actor that failed.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
         self.begin_startup_step("the store was")
 
@@ -53,8 +55,8 @@ class StartupTaskRunner:
 
     @contextmanager
     def track_failed_requests(self, instance: ApiServerInstance) -> Iterator[None]:
-        """Tracks the failed requests of this process's components during the ``with`` block, to find out what
-        blocks a step.
+        """Records the failed API requests of this process's components during the ``with`` block, in order to
+        explain why startup is stuck.
         """
         instance.local = self._obstacles = obstacles = FailureTrackingBackend(
             instance.local, instance.outgoing.overdue_requests

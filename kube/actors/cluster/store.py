@@ -28,8 +28,8 @@ else:
 
 
 class ClusterStore:
-    """Owns a cluster's store. Call ``stop_etcd_server`` to stop its gRPC server before the actors stop, and
-    ``aclose`` afterwards.
+    """Owns a cluster's store. To shut down, call ``stop_etcd_server``, then stop the actors, and then call
+    ``aclose``.
     """
 
     def __init__(self, config: ClusterConfig) -> None:
@@ -40,8 +40,10 @@ class ClusterStore:
         self._front = AsyncExitStack()
 
     async def open(self, system: ActorSystem, rng: SeededRandom) -> Store:
-        """Raises DataDirectoryError, ListenError, EtcdURLError, MissingGrpcDependencyError, SnapshotError, and StoreError
-        when etcd cannot be reached.
+        """Starts the store, or connects to an external one.
+
+        Raises StoreError if etcd cannot be reached. May also raise DataDirectoryError, ListenError,
+        EtcdURLError, MissingGrpcDependencyError or SnapshotError.
         """
         given = self._config.store
         if isinstance(given, (str, Etcd3Config)):

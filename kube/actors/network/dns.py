@@ -40,7 +40,7 @@ _RETRY_BACKOFF: Final = Backoff(initial=0.05, cap=5.0)
 class ClusterDnsSettings(msgspec.Struct, frozen=True, kw_only=True):
     domain: str = "cluster.local"
     upstreams: tuple[Address, ...] = ()
-    """The servers to which all other queries are forwarded."""
+    """The DNS servers that resolve names outside the cluster."""
     service_ip: str = ""
     """The cluster IP of the ``kube-dns`` Service. If it is set, the Service is updated to point to this server."""
     verify_pods: bool = False
@@ -84,7 +84,7 @@ class ClusterDns(Actor[Any]):
         self._waiting: list[Reply[tuple[str, int]]] = []
 
     async def on_start(self) -> None:
-        """Raises OSError if the address can't be used."""
+        """Starts the DNS server and its informers. Raises OSError if it can't listen on its address."""
         self._server = DnsServer(self._respond)
         await self._server.start(self._listen)
         for kind in self._handlers:

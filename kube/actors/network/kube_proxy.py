@@ -50,7 +50,7 @@ class KubeProxy(Actor[Any]):
 
     - ``make_proxier`` creates the proxier for an IP family.
     - ``node_port_addresses`` is kube-proxy's ``--nodeport-addresses``.
-    - ``api`` replaces the endpoint of the ``kubernetes`` Service on this node.
+    - ``api``, if given, is the address to which this node forwards the ``kubernetes`` Service.
     """
 
     mailbox = MailboxSpec(capacity=8192)
@@ -145,8 +145,8 @@ class KubeProxy(Actor[Any]):
             self._service_cidrs[new.metadata.name] = new.spec.cidrs
 
     def _rewrite_apiserver_endpoint_slice(self, piece: EndpointSlice | None) -> EndpointSlice | None:
-        """Rewrites the API server's EndpointSlice to point at ``api``, because its original addresses may be
-        unreachable from pods.
+        """Points the API server's EndpointSlice at the address configured for this node, because the original
+        addresses may be unreachable from pods.
         """
         if (
             piece is None

@@ -92,7 +92,7 @@ class RealNodeNetworkAccess:
     async def open_socket(
         self, family: int = socket.AF_INET, kind: int = socket.SOCK_STREAM, protocol: int = 0
     ) -> socket.socket:
-        """Raises OSError."""
+        """Opens a socket in the network of a running node. Raises OSError."""
         nodes = self._running()
         if not nodes:
             raise ConnectionRefusedError("no real node is running")

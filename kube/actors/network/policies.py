@@ -47,10 +47,10 @@ class _RetryLoadRules(msgspec.Struct, frozen=True):
 
 
 class NetworkPolicyEnforcer(Actor[Any]):
-    """Enforces NetworkPolicies on one node. ``load`` runs ``nft`` commands in the node's network, and raises
-    RuntimeServiceError.
+    """Enforces NetworkPolicies on one node.
 
-    ``families`` are the IP families of the cluster's pods.
+    The ``load`` callback runs ``nft`` commands in the node's network, and raises RuntimeServiceError if they
+    fail. ``families`` are the IP families of the cluster's pods.
     """
 
     mailbox = MailboxSpec(capacity=8192)
@@ -84,7 +84,9 @@ class NetworkPolicyEnforcer(Actor[Any]):
         self._policies: dict[str, ObjectReference] = {}
         """References to all NetworkPolicies, by UID."""
         self._warned: set[str] = set()
-        """The UIDs of the policies for which a warning Event was recorded since the last retry."""
+        """The UIDs of the NetworkPolicies that already have a "not enforced" warning Event. Cleared on each
+        retry of loading the rules.
+        """
 
     def on_start(self) -> None:
         self._ensure_watch(NetworkPolicy)
@@ -166,12 +168,14 @@ class NetworkPolicyEnforcer(Actor[Any]):
                     self._last_error = ""
                     self._backoff.reset()
                 for _, reply in waiting:
-                    reply.answer(None)  # a no-op if the reply was already failed
+                    reply.answer(None)  # does nothing if ``reply.fail`` was called above
         finally:
             self._is_loading = False
 
     def _on_rule_load_failed(self, why: str) -> None:
-        """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded before."""
+        """Reports that the nftables rules could not be loaded, and schedules a retry. There is no retry if no
+        NetworkPolicy exists and no rules were ever loaded.
+        """
         if why != self._last_error:
             self._last_error = why
             self.context.log.warning("NetworkPolicies are not enforced", node=self._node_name, error=why)

@@ -30,8 +30,8 @@ class SimulatedCloudProvider:
         start: Callable[[KubeletConfig], Awaitable[None]],
         stop: Callable[[str], Awaitable[None]],
     ) -> None:
-        """``first`` lists the cluster's initial nodes, and ``nodes`` holds the running nodes. ``make(n)``
-        returns the default kubelet configuration of the n-th node.
+        """The ``first`` argument lists the cluster's initial nodes, and ``nodes`` holds the running ones. The
+        callback ``make(n)`` returns the default kubelet configuration for node number n.
         """
         self._groups = groups
         self._nodes = nodes

@@ -213,7 +213,9 @@ def _node_number_from_name(name: str) -> int:
 
 
 class ContainerNode(KubeletNode):
-    """A node with real containers. ``machine`` is its container runtime, and ``root`` is its directory."""
+    """A node with real containers. The ``machine`` argument is its container runtime, and ``root`` is the
+    directory for its files.
+    """
 
     __slots__ = ("_api", "_policies", "_proxy", "_proxy_ref", "_root", "_volumes", "machine")
 

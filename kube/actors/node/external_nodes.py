@@ -1,5 +1,5 @@
-"""A ``SimulatedMachines`` implementation that starts no kubelets. The KWOK controller uses it in a standalone
-controller manager.
+"""A ``SimulatedMachines`` implementation that starts no kubelets. The KWOK controller uses it when the
+controller manager runs as a separate process.
 """
 
 from collections.abc import Callable, Iterable

@@ -83,8 +83,8 @@ class NodeFailureInjector:
         rng: SeededRandom,
         labels: Mapping[str, str] | None = None,
     ) -> None:
-        """Schedules the failures in ``plans`` that select this node, with times relative to now. Plans are
-        matched against ``labels``, by default the kubelet's labels.
+        """Schedules the failures in ``plans`` that apply to this node. Their times are relative to now. If
+        ``labels`` is given, it replaces the kubelet's labels when the failures are selected.
         """
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
@@ -107,7 +107,7 @@ class NodeFailureInjector:
             )
 
     async def _inject_failure_and_reschedule(self, course: "_NodeFailureSchedule", end: float) -> None:
-        """Injects one failure, ends it at ``end`` and schedules the next one."""
+        """Makes the node fail until the monotonic time ``end``, and then schedules its next failure."""
         name, kind, clock = course.node.config.node_name, course.plan.kind, self._system.clock
         await self.begin_failure(name, kind, draw_if_distribution(course.plan.delay, course.chance))
         if end < inf:
@@ -118,8 +118,8 @@ class NodeFailureInjector:
 
 
 class _NodeFailureSchedule(NamedTuple):
-    """The schedule of one configured failure on one node. ``times`` yields (begin, end) as offsets from the
-    monotonic time ``start``.
+    """When a simulated failure occurs on one node. ``times`` yields the (begin, end) of each occurrence, in
+    seconds after the monotonic time ``start``.
     """
 
     node: KubeletNode

@@ -41,11 +41,11 @@ class FakeNodeManager:
         *,
         killed: Callable[[str], KubeletConfig | None],
     ) -> None:
-        """Takes these views of the cluster:
-        - ``nodes``: the cluster's nodes, by name.
-        - ``played``: the kubelet API servers of the nodes that KWOK Stages simulate.
-        - ``make(n)``: returns the default kubelet configuration of the n-th node.
-        - ``killed(name)``: returns the configuration of a powered-off node.
+        """Takes these arguments:
+        - ``nodes`` holds the cluster's nodes, by name.
+        - ``played`` holds the kubelet API servers of the nodes that KWOK Stages simulate.
+        - ``make(n)`` returns the default kubelet configuration of the n-th node.
+        - ``killed(name)`` returns the configuration of a powered-off node.
         """
         self._system = system
         self._nodes = nodes
@@ -55,7 +55,7 @@ class FakeNodeManager:
         self._killed = killed
         self._numbers: dict[str, int] = {}
         self._free: list[int] = []
-        """A heap of the numbers of deleted nodes, available for reuse."""
+        """A heap of the node numbers that deleted nodes have freed. A node's number determines its IP address."""
         self._unused = itertools.count(FIRST_NODE_NUMBER)
         self._addresses: dict[str, str] = {}
         self._running: dict[str, str] = {}
@@ -68,8 +68,8 @@ class FakeNodeManager:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
             await self._stop_node(name)  # stop the kubelet of an earlier Node with this name
-        # Don't start a kubelet if the node already has one, or if it is a regular cluster node that was
-        # killed.
+        # Don't start a kubelet if the node already has one. Also don't restart one of the cluster's regular
+        # (non-KWOK) nodes that was powered off.
         killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
             return
@@ -128,8 +128,8 @@ class FakeNodeManager:
         return config
 
     def _allocate_node_ip_index(self, name: str) -> int:
-        """Returns the node's number, allocating one if needed. Skips numbers whose address is in use, for
-        example by a node from an earlier run.
+        """Returns the number that determines the node's IP address, allocating one if needed. A number is
+        skipped if its address is taken, for example by a node from an earlier run.
         """
         while name not in self._numbers:
             number = heapq.heappop(self._free) if self._free else next(self._unused)
@@ -144,7 +144,8 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Omit allocatable values that equal the capacity, so that they follow later changes to the capacity.
+    # Omit allocatable values that equal the capacity. They then default to the capacity, even if it changes
+    # later.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,

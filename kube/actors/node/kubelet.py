@@ -45,8 +45,8 @@ RETRY: Final = Backoff(1.0, 10.0)
 
 
 class Compare(Request[list[str]]):
-    """Asks the kubelet to recompute its state from ``pods`` (by default its cached pods) and to list the
-    differences from its current state.
+    """A consistency check that asks the kubelet to recompute its state from scratch and to list the
+    differences from its current state. ``pods`` defaults to the kubelet's cached pods.
 
     The request is safe at any time, because pods that are being changed are skipped.
     """
@@ -213,7 +213,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
         self.request_sync(event.pod_uid)
 
     async def _find_inconsistencies(self, pods: Iterable[Pod] | None) -> list[str]:
-        """Computes the reply to a ``Compare`` request."""
+        """Lists the differences between the kubelet's state and ``pods``, which defaults to its cached pods."""
         assert self._stream is not None
         sandboxes = await self._state.runtime.list_pod_sandboxes()
         known = self._stream.lister.list() if pods is None else pods

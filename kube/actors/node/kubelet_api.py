@@ -75,8 +75,8 @@ class KubeletApi:
         """Set when the server has its certificate, so that the API server can connect."""
 
     async def listen(self, host: str, port: int) -> int:
-        """Binds the port to report in the Node's status, and returns it. Port 0 picks a free port. Raises
-        ListenError.
+        """Starts listening, and returns the port that the Node's status should report. Port 0 picks a free
+        port. Raises ListenError.
         """
         server = Server(self._handle_request, host=host, port=port, tls=self._tls)
         await server.start()
@@ -84,7 +84,7 @@ class KubeletApi:
         return server.port
 
     async def serve_socket(self, listening: socket.socket) -> None:
-        """Also serves on ``listening``, a socket in the node's own network."""
+        """Serves the kubelet API on an additional socket, which listens in the node's network namespace."""
         if self._server is None:
             self._server = Server(self._handle_request, tls=self._tls)
             await self._server.start(listening)
@@ -170,7 +170,7 @@ class KubeletApi:
 
 
 async def _route_request(request: HttpRequest, kubelet: KubeletStreamingAPI) -> HandlerResponse:
-    """Raises ApiError, RuntimeServiceError."""
+    """Serves a kubelet API request according to its path. Raises ApiError or RuntimeServiceError."""
     if (refusal := reject_non_get_request(request.method, request.path)) is not None:
         return refusal
     query = request.query

@@ -58,8 +58,8 @@ class SimulatedNodes:
         """``programs`` runs host programs for pods with matching images. ``simulation`` defines how pods and
         images behave.
 
-        If ``client_of`` is given, each node uses the API client ``client_of(name)``, and ``client`` only
-        registers the nodes.
+        The optional ``client_of`` callback returns a separate API client for each node name. If it is given,
+        ``client`` is used only to register the nodes.
         """
         self.client = client
         self.client_of = client_of

@@ -45,8 +45,8 @@ class Reply(Generic[R]):
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The reply that the asking actor owes to its own caller, or None if the sender is not an actor.
-        Deadlock detection follows these links.
+        """If an actor asked while it was handling a message, the ``Reply`` for that message, and otherwise
+        None. Deadlock detection follows this chain.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None

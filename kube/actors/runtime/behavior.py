@@ -23,8 +23,8 @@ class Behavior(Generic[M]):
     """
 
     refusals: ClassVar[tuple[type[Exception], ...]] = ()
-    """Expected exception types. If handling an ask raises one, it is passed to the caller and the actor keeps
-    running.
+    """The exception types that don't crash the actor. If one is raised while handling a message sent with
+    `ask`, the sender receives the exception.
     """
 
     def receive(self, message: M) -> Any:

@@ -32,13 +32,13 @@ from kube.base.timers import Timer
 C = TypeVar("C")
 
 CANCEL_GRACE_SECONDS: Final = 0.25
-"""Seconds that a cancelled task gets to finish before it is reported. Also the minimum timeout for each
-shutdown step.
+"""Seconds that a cancelled task gets to finish before it is reported as left running. This is also the
+minimum timeout for each step of an actor's shutdown.
 """
 
 
 class ActorSystemServices(Protocol):
-    """The part of `ActorSystem` that cells depend on."""
+    """The part of `ActorSystem` that an `ActorCell` uses."""
 
     clock: Clock
     jitter: SeededRandom
@@ -293,8 +293,8 @@ class Supervisor:
         self._owner = owner
         self.cells: dict[str, ActorCell] = {}
         self._recoveries: dict[ActorCell | None, asyncio.Task[None]] = {}
-        """The task that is restarting each failed child. With REST_FOR_ONE, all children share one task,
-        stored under None.
+        """Maps each failed child actor to the task that is restarting it. With the REST_FOR_ONE strategy, a
+        single task under the key None restarts all of them.
         """
 
     def spawn(
@@ -318,7 +318,7 @@ class Supervisor:
         restart: Restart = Restart.ON_FAILURE,
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
-        """See `Context.start`."""
+        """Starts a child actor and waits for its `on_start`. If that fails, removes the child and raises the error."""
         cell = self._add_child(factory, name, restart, mailbox)
         try:
             await cell.start()
@@ -358,15 +358,17 @@ class Supervisor:
         if recovery is not None:
             recovery.cancel()
             await wait_for_task(recovery)
-            # Under REST_FOR_ONE, the cancelled task was also restarting other children. Schedule their
-            # restarts again.
+            # With the REST_FOR_ONE strategy, the cancelled task may have been restarting other children too,
+            # so reschedule their restarts.
             for other in self.cells.values():
                 if other.state is ActorState.RESTARTING:
                     self.schedule_child_restart(other)
         await self._stop_and_remove_child(cell, deadline)
 
     async def close(self, deadline: float | None) -> None:
-        """Stops all children in reverse start order. Recovery tasks were already cancelled with the parent's tasks."""
+        """Stops all children in reverse start order. The tasks that restart failed children belong to the
+        parent, and have already been cancelled.
+        """
         for cell in reversed(list(self.cells.values())):
             await cell.stop(deadline)
         self.cells.clear()
@@ -423,8 +425,8 @@ class Supervisor:
         return True
 
     async def _wait_before_restart(self, cell: ActorCell, failure: BaseException) -> bool:
-        """Sleeps before a restart. If the restart limit is reached or the error is unrecoverable, fails the
-        parent and returns False.
+        """Sleeps for the back-off before a child actor restarts, and returns True. If the restart limit is
+        reached or the error is unrecoverable, makes the parent actor fail and returns False.
         """
         plan, system = self._owner.actor.supervision, self._owner.system
         now = system.clock.monotonic()

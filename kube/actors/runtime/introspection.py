@@ -76,7 +76,7 @@ class ActorMetrics:
     def __init__(self, metrics: Metrics, describe: Callable[[], Iterable[ActorInfo]]) -> None:
         self._describe = describe
         self._stopped: dict[str, dict[str, float]] = {attribute: {} for _, attribute, _ in _METRICS}
-        """The totals of stopped actors, by attribute and actor class."""
+        """The statistics of stopped actors, as ``{ActorInfo attribute: {actor class: total}}``."""
         for name, attribute, help_ in _METRICS:
             kind = "counter" if name.endswith("_total") else "gauge"
             metrics.register_callback(

@@ -20,10 +20,9 @@ _current_cause = CURRENT.get
 
 
 class Overflow(Enum):
-    """The behaviour of a full mailbox.
+    """What happens when a message is sent to a full mailbox.
 
-    A mailbox for messages that must not be lost needs WAIT or CLOSE, because COALESCE silently replaces
-    messages.
+    Use WAIT or CLOSE if messages must not be lost unnoticed. COALESCE silently replaces queued messages.
     """
 
     WAIT = "wait"
@@ -35,9 +34,9 @@ class Overflow(Enum):
     """
 
     CLOSE = "close"
-    """On overflow, `tell` drops the message and returns False, as it does for all later messages. Once the
-    queued messages are handled, `on_overflow` runs and the mailbox reopens. The actor should restart its
-    watch there.
+    """When the mailbox is full, it closes: `tell` drops each new message and returns False. After the actor
+    has handled the queued messages, its `on_overflow` method runs and the mailbox reopens. That method should
+    restart any watch that lost events.
     """
 
 
@@ -68,8 +67,8 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """`_limit` is normally the capacity. It is 0 while the mailbox is closed or has overflowed, so that
-        `put` needs only one check.
+        """``_limit`` equals the capacity, but is set to 0 while the mailbox is closed or has overflowed. This
+        way, ``put`` needs only one check to see whether it can queue a message.
         """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()

@@ -27,9 +27,11 @@ class Ref(Generic[M_contra]):
         self._stopped = stopped
         self.path = mailbox.path
         self.tell: Callable[[M_contra], bool] = mailbox.put
-        """`tell(message)` queues a message without waiting, and returns False if the message was dropped.
-        That happens if the actor is stopped, or after an overflow with Overflow.CLOSE. With other overflow
-        policies, a full mailbox raises MailboxFullError.
+        """`tell(message)` queues a message without waiting. It returns False and drops the message if the
+        actor is stopped.
+
+        If the mailbox is full, it raises MailboxFullError. With the policy Overflow.CLOSE, it drops the
+        message and returns False instead.
         """
 
     async def tell_wait(self, message: M_contra) -> bool:
@@ -80,8 +82,8 @@ class Ref(Generic[M_contra]):
 
 
 def _on_ask_timeout(reply: Reply[Any], message: object, seconds: float) -> None:
-    """Fails an ask that has timed out. If the event loop was blocked at the deadline, the timeout is
-    restarted instead, to give the actor a chance to reply.
+    """Fails an ``ask`` call whose reply did not arrive in time. If the event loop was blocked at the
+    deadline, the timeout is restarted instead, to give the actor a chance to reply.
     """
     loop = asyncio.get_running_loop()
     assert reply.deadline is not None

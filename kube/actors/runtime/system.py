@@ -30,9 +30,9 @@ class ActorSystem:
 
     `spawn` and `start` create top-level actors. See `Context` for their arguments.
 
-    `stopwatch` times message handlers, in seconds. It defaults to the performance counter on real time, and
-    to `clock` on virtual time. If several systems share an event loop, the newest system's stopwatch also
-    measures the loop's time slices.
+    `stopwatch` returns a time in seconds, and is used to time message handlers. The default is the
+    performance counter, or `clock` if time is virtual. It also measures the event loop's time slices; if
+    several systems share a loop, the newest system's stopwatch does.
     """
 
     def __init__(

@@ -74,7 +74,9 @@ class MessageDispatcher:
         self._idle_reply: Reply[Any] | None = variables[HANDLING]
         """The value to restore in the `HANDLING` context variable after an `ask` has been handled."""
         self._unanswered: dict[Reply[Any], None] = {}
-        """The pending replies of async handlers and deferred asks."""
+        """The replies that this actor still owes to ``ask`` callers, because the handler is async or has
+        deferred its reply.
+        """
         self.running = False
         self.handler: asyncio.Task[Any] | None = None
         """The task that awaits async handlers."""
@@ -150,8 +152,8 @@ class MessageDispatcher:
         return last
 
     def _dispatch_ask_message(self, message: Any, reply: Reply[Any]) -> Any:
-        """Handles an ask, or calls `on_overflow` if messages were dropped. Returns an awaitable if the
-        handler is async, otherwise None.
+        """Handles a message that expects a reply. If ``reply`` is the marker for dropped messages, calls the
+        actor's `on_overflow` instead. Returns an awaitable if the handler is async, otherwise None.
         """
         if reply is OVERFLOW_MARKER:
             return self._actor.on_overflow(self._mailbox.reopen_after_overflow())
@@ -192,7 +194,8 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # the task's time slice ended with another handler still to await
+        # the task used up its time slice, but an async handler is still pending
+        if self._waiting is not None:
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)
@@ -220,8 +223,8 @@ class MessageDispatcher:
             reply.answer(result)
 
     def _handle_exception(self, error: BaseException, message: Any, reply: Reply[Any] | None) -> None:
-        """Handles an exception from a handler. An exception listed in `refusals` goes to the caller of the
-        ask; any other fails the actor.
+        """Handles an exception from a message handler. If the actor's ``refusals`` attribute lists the
+        exception's type, it is raised in the caller of ``ask``. Otherwise the actor fails.
         """
         HANDLING.set(self._idle_reply)
         if reply is not None and reply is not OVERFLOW_MARKER:

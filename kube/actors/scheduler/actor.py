@@ -51,7 +51,9 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 MIN_DECISION_MICROSECONDS: Final = 8
-"""Each scheduling decision counts as at least this many microseconds of the scheduler's time slice."""
+"""The minimum time that one scheduling decision is assumed to take, when deciding whether the scheduler must
+yield to the event loop.
+"""
 EVENT_ACTIONS_BY_REASON: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -129,7 +131,7 @@ class SchedulerActor(Actor[Message]):
         self._pending_explains: list[tuple[Pod, Reply[Explanation]]] = []
         """The pending ``Explain`` requests, which wait until the informers that the plugins need have synced."""
         self._causes: dict[str, Cause] = {}
-        """For each queued pod, the ``Cause`` of the watch event that queued it."""
+        """For each queued pod, the trace context (``Cause``) of the watch event that queued it."""
 
     # Start and stop
 
@@ -198,8 +200,8 @@ class SchedulerActor(Actor[Message]):
         return self.informers.lister(kind)
 
     def _watch_kind(self, kind: type[Any]) -> None:
-        """Starts an informer for a kind, and pauses scheduling until it has synced. Changes are delivered
-        only for nodes, pods and kinds that a plugin subscribes to.
+        """Starts an informer for a kind, and pauses scheduling until the informer has synced. The scheduler
+        is notified of changes only if the kind is Node or Pod, or if a plugin subscribes to it.
         """
         informer = self.informers.informer(kind)
         self._kinds.add(kind)

@@ -29,8 +29,8 @@ MAX_CONCURRENT_STATUS_WRITES: Final = 64
 class SchedulerWriter:
     """Writes pod statuses and carries out preemptions.
 
-    After a preemption, it calls ``preempted`` with the result and the duration in seconds. It calls ``wake``
-    when a pod can be retried.
+    The ``preempted`` callback receives the outcome of each preemption and its duration in seconds. The
+    ``wake`` callback is called when a pod can be retried.
     """
 
     def __init__(
@@ -153,7 +153,8 @@ class SchedulerWriter:
         self._wake()
 
     async def _evict(self, victim: Pod, failed: SchedulingFailureReport) -> None:
-        """Delete a pod, with a condition and an event that give the reason. A pod that is not bound yet is only requeued.
+        """Deletes a preempted pod, and records the reason in a pod condition and an Event. A pod that is
+        still waiting to be bound is requeued instead.
 
         Raises ApiError.
         """

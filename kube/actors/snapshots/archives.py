@@ -29,7 +29,7 @@ _IGNORED_FILES: Final = re.compile(
     """,
     re.VERBOSE,
 )
-"""Matches the files that are skipped without a warning."""
+"""Matches the files in a cluster dump that are ignored without a warning, such as logs and hidden files."""
 _START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
 _CHUNK_BYTES: Final = 1 << 16
 _INITIAL_UNPACK_LIMIT_BYTES: Final = 32 << 20
@@ -73,7 +73,7 @@ class DumpReader:
         self._name = name
         self._allowance = _INITIAL_UNPACK_LIMIT_BYTES
         self.skipped: list[str] = []
-        """The files that were skipped but might contain objects."""
+        """The files in the dump that were not read, although they might contain Kubernetes objects."""
 
     def read_directory(self, folder: Path) -> Iterator[tuple[str, bytes]]:
         for path in sorted(folder.rglob("*")):
@@ -165,7 +165,8 @@ def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str) -
     end = tail = ""
     while line := lines.readline(_CHUNK_BYTES):
         if end:
-            tail = tail[-len(end) :] + line.rstrip()  # the END marker may follow log text on the same line
+            # the "==== END" marker may share a line with the last log output
+            tail = tail[-len(end) :] + line.rstrip()
             end = "" if tail.endswith(end) else end
         elif line.startswith("====") and (start := _START_OF_LOG.match(line.rstrip())):
             end, tail = f"==== END {start[1]}", ""

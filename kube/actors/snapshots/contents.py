@@ -77,8 +77,8 @@ def encode(contents: SnapshotContents) -> bytes:
 
 
 def _decompress(packed: bytes, name: str) -> bytearray:
-    """Decompresses a snapshot, after checking that the result fits in the store and in memory. Only the size
-    is limited, because valid snapshots can be highly compressed.
+    """Decompresses a snapshot, after checking that the result fits in the store and in memory. The
+    compression ratio is not limited, because valid snapshots can be highly compressed.
     """
     size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:

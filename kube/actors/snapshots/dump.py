@@ -234,8 +234,8 @@ def _controller_flags_disabling_hpa(inventory: DumpInventory) -> tuple[str, ...]
 
 
 def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
-    """Builds the snapshot contents, with new resourceVersions. Expiring objects with the same TTL share one
-    etcd lease, whose ID is that TTL.
+    """Builds the snapshot contents, with new resourceVersions. Objects that expire, such as Events, get one
+    etcd lease per TTL. The TTL doubles as the lease ID.
     """
     keys = [
         KeyValue(

@@ -34,9 +34,9 @@ class Snapshot:
             raise TypeError("a snapshot comes from await cluster.snapshot() or from Snapshot.load(path)")
         self.contents = contents
         self.time = contents.time
-        """When the snapshot was taken, in seconds since the epoch on the cluster's clock, or 0 for a dump."""
+        """The cluster's Unix time when the snapshot was taken, or 0 if it was imported from a cluster dump."""
         self.notes = tuple(notes)
-        """Sentences describing what was omitted, added or changed while importing a dump."""
+        """Notes for the user on what was omitted, added or changed while importing the dump of a real cluster."""
         self._unsaved = unsaved
 
     @classmethod

@@ -36,7 +36,9 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
     PriorityClass: ("system-cluster-critical", "system-node-critical"),
     ServiceAccount: ("", "default"),
 }
-"""The names of objects that every cluster creates itself, which need no placeholder."""
+"""The names of the objects that every cluster creates itself, by kind. They need no placeholder if a cluster
+dump lacks them.
+"""
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:

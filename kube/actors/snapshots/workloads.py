@@ -1,5 +1,5 @@
-"""Adjusts a dump so that controllers and simulated containers leave its pods in their current state. This
-module does no I/O.
+"""Adjusts the objects exported from a cluster so that, once they are loaded, controllers and simulated
+containers leave the pods in their exported state. This module does no I/O.
 """
 
 from collections.abc import Iterator

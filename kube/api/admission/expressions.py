@@ -102,6 +102,8 @@ class AdmissionCelCompiler:
 
 
 def _runtime_type_name(kind: Type) -> str:
-    """Returns a type's runtime name, which differs from its name in compile errors: `null_type`, not `null`."""
+    """Returns a CEL type's name at run time. It can differ from the name in compile errors, such as
+    `null_type` instead of `null`.
+    """
     inner = ", ".join(map(_runtime_type_name, kind.parameters))
     return f"{kind.name}({inner})" if inner else kind.name

@@ -1,6 +1,6 @@
 """The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-They match the types that upstream derives from OpenAPI, so a map or list whose values are quantities has no
+They match the types that upstream derives from OpenAPI. As in upstream, a map or list of quantities has no
 CEL type.
 """
 
@@ -104,7 +104,7 @@ def custom_resource_cel_type(definition: JSONSchemaProps, kind: str) -> Type | N
 
 
 def _cel_type_for_field(declared: GoType, wrappers: tuple[str, ...], path: str) -> Type | None:
-    """Returns the type of a field, or None if expressions can't see its values."""
+    """Returns the CEL type of a field, or None if the field is hidden from CEL expressions, as quantities are."""
     if not wrappers:
         if declared.is_struct:
             return Type(Kind.OBJECT, path, fields=_LazyStructFields(declared.package, declared.name, path))

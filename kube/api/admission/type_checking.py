@@ -78,7 +78,9 @@ def _resolve_custom_kind(
 
 
 def _matched_resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str, str, str]]:
-    """Yields group, version and plural of each named resource. Rules with wildcards are not checked."""
+    """Yields (group, version, plural) for the resources that the policy's rules name explicitly. Wildcards
+    and subresources are skipped.
+    """
     constraints = policy.spec.match_constraints
     for rule in constraints.resource_rules if constraints else ():
         if not any("*" in name for name in (*rule.api_groups, *rule.api_versions)):
@@ -91,7 +93,9 @@ def _matched_resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str,
 def _collect_type_check_warnings(
     policy: ValidatingAdmissionPolicy, kinds: Sequence[_ResolvedKind], params: Type | None
 ) -> tuple[ExpressionWarning, ...]:
-    """Checks the expressions for these kinds. `params` is the type of the parameters, None if it is unknown."""
+    """Type-checks the policy's CEL expressions against each kind in `kinds`. `params` is the CEL type of the
+    policy's parameters, or None if it is unknown.
+    """
     compilers = [
         (kind, _make_expression_checker(policy, kind.type, params))
         for kind in sorted(set(kinds), key=lambda kind: kind[:3])

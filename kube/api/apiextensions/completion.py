@@ -38,7 +38,9 @@ def _prune_and_default_value(
     value: JsonTree, schema: StructuralSchema | None, lenient: bool, room: list[int]
 ) -> JsonTree:
     """Prunes unknown fields from a value and applies defaults. If ``lenient`` is true, unknown top-level
-    fields are kept. ``room[0]`` is the remaining size budget for defaults, in bytes.
+    fields are kept.
+
+    ``room`` is a one-item list that holds how many more bytes the defaults may add.
     """
     if type(value) is dict:
         if schema is None:

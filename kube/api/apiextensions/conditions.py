@@ -66,8 +66,8 @@ _RESERVED_CRD_NAMES: Final = (
     "apiservices.apiregistration.k8s.io",
     "customresourcedefinitions.apiextensions.k8s.io",
 )
-"""The built-in resources that are stored under their API group, as custom resources are. A CRD with one of
-these names would use the same storage keys.
+"""The built-in resources whose storage keys have the same form as those of custom resources. A CRD with one
+of these names would collide with them in storage.
 """
 
 _NAME_CONFLICT_REASONS: Final = (
@@ -114,8 +114,8 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group, including this one. As upstream, a CRD can therefore conflict
-    with its own accepted names.
+    ``group`` holds all CRDs of the API group, including this one. As upstream, a name that the CRD requests
+    can therefore conflict with a name that it already holds.
     """
     status = crd.status
     wanted, accepted = crd.spec.names, status.accepted_names
@@ -177,7 +177,9 @@ def _compute_accepted_names(
     accepted: CustomResourceDefinitionNames,
     taken: Iterable[CustomResourceDefinitionNames],
 ) -> tuple[CustomResourceDefinitionNames, Condition]:
-    """Returns the names that the CRD is granted, and a NamesAccepted condition that reports the last conflict."""
+    """Returns the CRD's accepted names and its NamesAccepted condition. If several names conflict with other
+    CRDs, the condition reports only the last conflict.
+    """
     resources: set[str] = set()
     kinds: set[str] = set()
     for names in taken:

@@ -60,8 +60,8 @@ def _attribute_name(name: str, position: int) -> str:
 
 
 _STRUCT_CLASS_CACHE: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""The Struct class for each tuple of field names. An entry must live as long as its class has instances,
-because instances of a recreated class would not compare equal to the existing ones.
+"""The Struct class for each tuple of field names. A class must stay cached while it has instances, because
+instances of two different classes never compare equal.
 """
 
 

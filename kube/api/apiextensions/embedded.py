@@ -26,10 +26,10 @@ _COST_PER_FIELD: Final = 30
 
 
 def has_embedded_resource(schema: JSONSchemaProps) -> bool:
-    """Returns whether the schema contains an embedded resource.
+    """Returns whether any field in the schema is marked x-kubernetes-embedded-resource.
 
-    This call also counts the cost of later schema processing, so that the caller's work moves to a thread if
-    the schema is large.
+    Each field is also charged to the event loop's CPU budget, so that the caller processes a large schema in
+    a thread.
     """
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)

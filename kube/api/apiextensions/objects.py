@@ -59,8 +59,8 @@ class CustomObjectHandler(ObjectHandler):
         is_converted_by_webhook: bool = False,
         schemas: Mapping[str, JSONSchemaProps | None] = EMPTY_MAP,
     ) -> None:
-        """``api_versions`` lists all versions of the CRD, by default only this one. ``schemas`` maps each
-        version to its schema.
+        """``api_versions`` lists all versions of the CRD, and defaults to just ``api_version``. ``schemas``
+        maps each version to its schema.
         """
         super().__init__(CustomObject)
         self._api_versions = api_versions or (api_version,)
@@ -90,7 +90,7 @@ class CustomObjectHandler(ObjectHandler):
     def handler_for_unserved_version(self, api_version: str) -> ObjectHandler:
         if api_version not in self._sources:
             raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
-        if self.is_converted_by_webhook:  # webhooks convert only served versions
+        if self.is_converted_by_webhook:  # a conversion webhook can't be used for an unserved version
             return super().handler_for_unserved_version(api_version)
         return CustomObjectHandler(api_version, self.kind, self._sources[api_version])
 
@@ -118,8 +118,8 @@ class CustomObjectHandler(ObjectHandler):
         return api_version in self._api_versions
 
     def convert_to_handler_version(self, obj: Any) -> Any:
-        """Converts the object to this version and prunes fields that this version lacks. As upstream, no
-        defaults are applied.
+        """Converts the object to this handler's API version, and prunes the fields that this version lacks.
+        Like upstream, it applies no defaults.
         """
         return self.prune(replace(obj, api_version=self.api_version))
 
@@ -168,8 +168,8 @@ class CustomObjectHandler(ObjectHandler):
     def default(self, obj: Any) -> Any:
         """Returns the object with unknown fields pruned and schema defaults applied.
 
-        An object stored in another API version is processed with that version's schema, so that no fields are
-        lost.
+        The schema of the object's own apiVersion is used, even if this handler is for another version, so
+        that no fields are lost.
         """
         return _prune_and_default_by_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
@@ -207,8 +207,8 @@ class CustomObjectHandler(ObjectHandler):
         return None
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Encodes the difference between two objects. With a conversion webhook, both objects are encoded in
-        full, because any field may affect the conversion.
+        """Returns the fields that differ between two objects, as JSON. If the CRD has a conversion webhook,
+        returns both objects in full, because any field may affect the conversion.
         """
         return (
             encode((old, new))

@@ -103,7 +103,8 @@ class _SchemaNodeContext:
             reason = "unable to convert structural schema to CEL declarations"
             field.internal_error(ValueError(f"internal error: {error}: {reason}"))
             return
-        # If the schema doesn't limit how often the value occurs, assume as many as fit into one request.
+        # If the schema doesn't limit how many times this value can occur, assume the most that fit in one
+        # request.
         count = MAX_REQUEST_BYTES // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.iter_items(self.schema.x_kubernetes_validations):
             self._validate_rule(

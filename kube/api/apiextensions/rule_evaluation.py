@@ -87,8 +87,8 @@ class _ValueWithOldValue:
     """The value's schema. If it is None, ``is_unchanged`` treats the value as changed."""
 
     def is_unchanged(self) -> bool:
-        """Returns whether the value is unchanged. A value without an old counterpart uses the result of the
-        nearest ancestor that has one.
+        """Returns whether the update leaves this value unchanged. If there is no old value to compare with,
+        the nearest enclosing value that has an old value is compared instead.
         """
         place: _ValueWithOldValue | None = self
         while place and place.old is None:
@@ -199,7 +199,9 @@ class _RuleEvaluator:
                 self._report_violation(rule)
 
     def _evaluate_rule(self, rule: Rule, program: Program) -> bool:
-        """Whether the value obeys the rule. Reports errors of the evaluation."""
+        """Evaluates a CEL rule and returns whether the value satisfies it. If the evaluation itself fails,
+        reports that error and returns True.
+        """
         values = self.values
         if rule.source.optional_old_self:
             values = values | {"oldSelf": self._build_optional_old_self_value(rule.declared)}

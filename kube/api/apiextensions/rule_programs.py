@@ -37,7 +37,7 @@ def has_rules(schema: JSONSchemaProps) -> bool:
 
 
 class RuleError(ValueError):
-    """The rule or its message expression can't be used."""
+    """A CEL validation rule or its messageExpression is invalid."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class Rule:
 
     @cached_property
     def message_program(self) -> Program | None:
-        """Raises RuleError."""
+        """The compiled messageExpression, or None if the rule has none. Raises RuleError."""
         if not self.source.message_expression:
             return None
         program = self._compile_cel_expression(self.source.message_expression, "messageExpression ")

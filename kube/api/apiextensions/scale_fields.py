@@ -60,7 +60,9 @@ def _find_replica_field_errors(tree: Mapping[str, JsonTree], path: str) -> Itera
 
 
 def _get_nested_field(tree: JsonTree, path: str, absent: Any) -> tuple[Any, str]:
-    """Returns the value at ``path`` (or ``absent``) and an error message, which is empty unless a type is wrong."""
+    """Returns (the value at ``path``, ""). The value defaults to ``absent`` if the path is missing. If a type
+    is wrong, returns (``absent``, an error message).
+    """
     steps = path.removeprefix(".").split(".")
     for index, step in enumerate(steps):
         if tree is None:

@@ -184,8 +184,8 @@ class PruningSchema(StructuralSchema):
 
 
 class PostMergeSchema(StructuralSchema):
-    """A schema for the result of server-side apply or mutating admission. Invalid nulls are kept, so that
-    validation rejects them.
+    """The schema for an object that server-side apply or mutating admission has produced. It keeps nulls in
+    non-nullable fields that have no default, so that validation rejects them.
     """
 
     @cached_property

@@ -35,8 +35,8 @@ _FORBIDDEN_IN_COMBINATORS: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The attributes that are forbidden inside allOf, anyOf, oneOf and not, keyed by the last word of the error
-message, as in "must be empty".
+"""The schema attributes that are forbidden inside ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Each key
+completes the error message "must be ...".
 """
 
 _COST_PER_SCHEMA: Final = 150
@@ -53,7 +53,9 @@ def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
 
 
 def _validate_structural_invariants(schema: JSONSchemaProps, level: Level, field: Field) -> None:
-    """Validates a schema that is not nested in allOf, anyOf, oneOf or not."""
+    """Checks that a schema follows the rules for structural schemas. Not used for schemas inside ``allOf``,
+    ``anyOf``, ``oneOf`` or ``not``.
+    """
     charge_loop_work_budget(_COST_PER_SCHEMA)
     if schema.type == "array" and schema.items is None:
         field.child("items").required("must be specified")
@@ -123,8 +125,8 @@ def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> 
 def _validate_value_constraints(
     schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False
 ) -> None:
-    """Validates allOf, anyOf, oneOf, not and pattern. If ``may_say_int_or_string`` is true, ``anyOf: [{type:
-    integer}, {type: string}]`` is allowed.
+    """Validates a schema's ``allOf``, ``anyOf``, ``oneOf``, ``not`` and ``pattern`` keywords.
+    ``may_say_int_or_string`` also allows ``anyOf: [{type: integer}, {type: string}]``.
     """
     if schema.any_of and not (may_say_int_or_string and schema.any_of == _INT_OR_STRING):
         field.child("anyOf").validate_each(schema.any_of, _validate_composed_subschema)

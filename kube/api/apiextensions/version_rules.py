@@ -33,8 +33,8 @@ Versions = Sequence[Version]
 
 
 def validate_versions(versions: Versions, field: Field, known: Versions) -> None:
-    """Check all versions. ``field`` is the path of the list of versions, and ``known`` has the versions
-    before an update.
+    """Validates a CRD's versions. ``field`` is the path of the version list. On an update, ``known`` holds
+    the old CRD's versions.
     """
     shared = _find_shared_attributes(versions)
     for at, version in field.iter_items(versions):
@@ -58,7 +58,8 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_fields_common_to_versions(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # Prefer a version with the status subresource, because the schema rules for such a version are stricter.
+    # The shared fields are checked on one version. Prefer a version with the status subresource, because its
+    # schema rules are stricter.
     first = max(versions, key=_has_status_subresource, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
@@ -72,8 +73,8 @@ def validate_fields_common_to_versions(versions: Versions, field: Field, known: 
 
 
 def _clear_shared_version_attributes(versions: Versions, shared: set[str]) -> Versions:
-    """Returns the versions without the attributes that all of them share. Upstream's error messages show
-    versions in this form.
+    """Returns the CRD versions with the attributes named in ``shared`` cleared. Upstream's error messages
+    omit attributes that are the same in all versions.
     """
     none = {attribute: getattr(_EMPTY, attribute) for attribute in shared}
     return tuple(replace(version, **none) for version in versions)

@@ -47,8 +47,8 @@ _PROJECTION: Final = make_field_defaulter(
 
 
 def _default_volume_projection(projection: v1.VolumeProjection) -> Any:
-    """Applies the defaults of a projected volume's source. Nearly every pod has sources that need no
-    defaults, so that case is checked first.
+    """Applies defaults to one source of a projected volume. Nearly every pod has such sources and they rarely
+    need defaults, so a quick check comes first.
     """
     token, downward = projection.service_account_token, projection.downward_api
     if token is not None and token.expiration_seconds is None:

@@ -28,8 +28,8 @@ def get_pod_qos_class(pod: Pod) -> str:
 
 
 def compute_pod_qos_with_gates(spec: PodSpec, features: EnabledFeatureGates) -> str:
-    """Computes the pod's QoS class. If the PodLevelResourcesFixKubeletQOSClass gate is off, pod-level
-    resources override the containers' resources even when they are empty.
+    """Computes the pod's QoS class. If the PodLevelResourcesFixKubeletQOSClass gate is off, even an empty
+    ``spec.resources`` takes precedence over the containers' resources.
     """
     if spec.resources is not None and "PodLevelResourcesFixKubeletQOSClass" not in features:
         return _classify_qos((_qos_requests_and_limits(spec.resources),))

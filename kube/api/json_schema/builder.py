@@ -139,7 +139,7 @@ class SchemaBuilder:
         return {"$ref": self._root + name}
 
     def definitions(self) -> dict[str, Schema]:
-        """Every definition that was referred to, directly or indirectly, by name."""
+        """Returns all directly or indirectly referenced schema definitions, keyed by name."""
         found = dict(self._custom)
         while self._pending:
             key = self._pending.pop()

@@ -103,7 +103,7 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""The ``omitempty`` fields and non-pointer struct fields that are nevertheless required."""
+"""Fields that the schema marks as required, although in Go they are ``omitempty`` or non-pointer structs."""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",
@@ -147,7 +147,7 @@ NOT_REQUIRED: Final = {
     "scheduling/v1beta1.PodGroupTemplate": "schedulingConstraints",
     "storage/v1.CSINodeDriver": "topologyKeys",
 }
-"""Fields that are optional although Go always encodes them."""
+"""Fields that the schema marks as optional, although Go always writes them to JSON."""
 
 ATOMIC: Final = frozenset(
     (
@@ -204,4 +204,6 @@ UNIONS: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "scheduling/v1beta1.CompositePodGroupSchedulingPolicy": ("", {"basic": "Basic", "gang": "Gang"}),
     "scheduling/v1beta1.CompositeDisruptionMode": ("", {"all": "All", "single": "Single"}),
 }
-"""Maps each union type to its discriminator field (possibly empty) and the discriminator value of each member."""
+"""Maps each union type to a pair: the name of its discriminator field ("" if it has none), and a dict from
+each member field to its discriminator value.
+"""

@@ -1,4 +1,4 @@
-"""Adds the types of extension servers to the v2 document.
+"""Adds the types of extension API servers to the OpenAPI v2 document.
 
 Source of the semantics: kube-openapi's pkg/aggregator.
 """

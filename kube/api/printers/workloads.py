@@ -81,8 +81,8 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""(Job condition type, Status column text) pairs. The first match wins, and the empty type matches a Job that
-is being deleted.
+"""Pairs of a Job condition type and the text that the Status column shows for it. The first matching pair is
+used. The type "" matches a Job that is being deleted.
 """
 
 
@@ -115,7 +115,9 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""Maps each HPA metric type to (attribute name, is a resource metric, allows a target of type Value)."""
+"""Maps each HPA metric type to a tuple: its attribute in the metric spec, whether it measures a resource such
+as CPU, and whether its target may be of type Value.
+"""
 
 
 def _format_quantity(value: Quantity | None) -> str:

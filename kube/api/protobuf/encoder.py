@@ -49,7 +49,9 @@ def encode_list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]
 
 
 def encode_watch_event(type_: str, obj: bytes) -> bytes:
-    """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be in its envelope."""
+    """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be wrapped in
+    Kubernetes' protobuf envelope (``runtime.Unknown``).
+    """
     start, inner = _watch_event_prefix(type_), encode_varint(len(obj))
     size = 1 + len(inner) + len(obj)
     outer = encode_varint(size)

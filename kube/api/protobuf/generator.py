@@ -86,7 +86,7 @@ def _generate_message_code(
             value = f"value := obj.{attributes[field.json]}"
             yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
             yield from _indent_lines(_generate_field_code(target, field))
-        else:  # an embedded Go struct: a nested message, although its fields are directly on `obj`
+        else:  # an embedded Go struct is a nested protobuf message, but in Python its fields are on `obj` itself
             inner = f"{target}_"
             yield from _generate_message_code(inner, field.type.package, field.type.name, attributes)
             yield f"if {inner}: {_generate_length_prefixed_code(target, field.proto, inner)}"

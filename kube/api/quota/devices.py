@@ -33,8 +33,8 @@ class ExtendedResourceInfo(Struct, frozen=True):
     resources: Mapping[str, str] = {}
     """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """For a claim that was created for a pod's extended resources, the usage already charged to that pod. It
-    must not be counted twice.
+    """The quota usage that was already charged to the pod, if this claim was created for a pod's extended
+    resources. The claim must not be charged for it again.
     """
 
     def quota_names(self) -> set[str]:

@@ -34,7 +34,7 @@ _DEPENDENCIES: Final = {
     "WorkloadAwarePreemption": ("GangScheduling",),
     "WorkloadWithJob": ("GenericWorkload",),
 }
-"""The gates that must be on for another gate to be turned on. Upstream has more such rules."""
+"""Maps a feature gate to the gates that it requires. Upstream has more such dependencies."""
 
 
 class FeatureSpec(Struct, frozen=True):
@@ -42,8 +42,8 @@ class FeatureSpec(Struct, frozen=True):
     history: tuple[str, ...]
     effect: str
     """How this server supports the feature:
-    - ``release``: it is a release, not a feature gate.
-    - ``api``: the gate works both on and off.
+    - ``release``: the entry stands for a Kubernetes release, such as 1.35, instead of a feature gate.
+    - ``api``: the gate can be turned on and off.
     - ``none``: the gate has no effect that API clients can see.
     - ``locked``: the gate can't be changed.
     """
@@ -78,7 +78,9 @@ FEATURE_SPECS: Final = {change.name: change for change in _read_release_table()}
 
 
 class EnabledFeatureGates(frozenset[str]):
-    """The set of enabled feature gates, plus the names of all releases up to the server's version."""
+    """The names of the enabled feature gates. The set also contains the server's Kubernetes version and all
+    earlier ones, so that a version can be tested like a gate.
+    """
 
     __slots__ = ()
 
@@ -113,8 +115,8 @@ def resolve_features(
     gates: Mapping[str, bool] | None = None,
     runtime_config: Mapping[str, bool] | None = None,
 ) -> EnabledFeatureGates:
-    """Returns the features for a version such as ``1.34``, or the latest if None. Raises ValueError for an
-    unsupported gate setting.
+    """Returns the enabled feature gates for a Kubernetes version such as ``1.34`` (None means the latest).
+    Raises ValueError for an unsupported setting in ``gates``.
     """
     defaults, chosen = _default_features(version or LATEST.version), dict(gates or {})
     stages = {stage: chosen.pop(name) for name, stage in _STAGE_SWITCHES.items() if name in chosen}
@@ -155,7 +157,8 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
             f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
         )
     gates = {name: is_on for is_on in settings for name in GANG_SCHEDULING_GATES}
-    # If PodGroups were enabled only through the runtime config, enable their ResourceClaims too.
+    # If only the runtime config enabled PodGroups, also turn on the feature gate that lets them have
+    # ResourceClaims.
     if True in settings and chosen.keys().isdisjoint((*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")):
         gates["DRAWorkloadResourceClaims"] = True
     return gates
@@ -194,8 +197,8 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""Maps a feature gate or release to the CEL functions that it makes available to new expressions. This
-happens one release after a function is added.
+"""Maps a feature gate or Kubernetes release to the CEL functions that it allows in new expressions.
+Kubernetes allows a function one release after adding it.
 """
 
 

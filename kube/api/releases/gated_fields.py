@@ -27,8 +27,8 @@ _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
 
 
 class _FieldNode(Struct, frozen=True):
-    """A node in the tree of paths that lead to feature-gated fields. The leaves are the gated fields, and
-    ``inner`` holds a node's children.
+    """A field that is feature-gated or that contains feature-gated fields. These form a tree, in which
+    ``inner`` holds the children and the leaves are the gated fields.
     """
 
     name: str
@@ -181,11 +181,13 @@ class FieldMatcher:
         return [path for _, path in _find_set_fields(obj, self._steps, "")]
 
     def drop_from(self, obj: Any, old: Any = None) -> Any:
-        """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
+        """Returns ``obj`` without the fields that this matcher selects. A field that is already set in
+        ``old`` is kept.
+        """
         kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
         if (
             _POD_GROUP_CLAIMS_FIELD in kept
-        ):  # the controller needs the status field to record the PodGroup's ResourceClaims
+        ):  # a PodGroup with ResourceClaims also needs the status field that records them
             kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)

@@ -64,7 +64,7 @@ _WARNINGS_ADDED_BY_RELEASE: Final = (
     ("1.34", "is ignored for headless services"),
     ("1.34", "unrecognized format "),
 )
-"""Each entry is (the release or gate that added a warning, a substring of that warning)."""
+"""Pairs of (Kubernetes version or feature gate, substring of a warning that it introduced)."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
 _NON_STANDARD_IP_WARNING_RE: Final = re.compile(
     r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid'
@@ -137,8 +137,8 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
 
 
 def _format_go_value(value: Any, *, is_untyped: bool) -> str:
-    """Formats a value like Go's ``%#v``, which error messages used before Kubernetes 1.34. Raises ValueError
-    for a struct, because Go would print pointer addresses.
+    """Formats a value like Go's ``%#v``, as error messages did before Kubernetes 1.34. Raises ValueError for
+    a struct, because Go's output would contain pointer addresses.
     """
     if value is None:
         return '"null"'

@@ -107,8 +107,8 @@ CUSTOM_METRICS: Final = tuple(
     )
     for version in ("v1beta2", "v1beta1")
 )
-"""The two versions of the custom metrics API, newest first. They share one Python type, because this project
-reads no field that differs.
+"""The two versions of the custom metrics API, newest first. They share one Python type, because they are the
+same in all fields that this project reads.
 """
 EXTERNAL_METRICS: Final = _make_metrics_resource(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"

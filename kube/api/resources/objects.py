@@ -26,7 +26,9 @@ from kube.base.on_demand import cached_property
 StructType = type[Struct]
 
 _LARGE_BODY_BYTES: Final = 64 * 1024
-"""After decoding a body of more than this many bytes, its large maps are sorted, which speeds up later encoding."""
+"""If a request body is larger than this, the keys of its large maps are sorted after decoding, which speeds
+up later encoding.
+"""
 _LARGE_MAP_KEYS: Final = 5_000
 """A map with more than this many keys counts as large."""
 
@@ -80,7 +82,7 @@ class ObjectHandler:
         return bool(api_version == self.zero.api_version)
 
     def convert_to_handler_version(self, obj: Any) -> Any:
-        """Converts ``obj`` from another version to this one. Raises LookupError if there is no conversion."""
+        """Converts ``obj`` to this handler's API version. Raises LookupError if there is no conversion."""
         from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # lazy import: imports API types
 
         return convert_api_version(obj, self.type)
@@ -120,8 +122,8 @@ class ObjectHandler:
         return apply_defaults(obj)
 
     def apply_defaults_after_merge(self, obj: Any) -> Any:
-        """Applies defaults after server-side apply or mutating admission. Unlike ``default``, this keeps
-        invalid nulls in custom resources.
+        """Applies defaults after server-side apply or mutating admission. Unlike the ``default`` method, it
+        does not remove invalid null values from custom resources.
         """
         return self.default(obj)
 
@@ -143,8 +145,8 @@ class ObjectHandler:
         return parse_json(encode(obj))
 
     def handler_for_unserved_version(self, api_version: str) -> "ObjectHandler":
-        """Returns the ``ObjectHandler`` for an unserved version that managedFields still refers to. Raises
-        MissingVersionError or RemovedVersionError.
+        """Returns the ``ObjectHandler`` for an API version that is not served but still appears in
+        managedFields. Raises MissingVersionError or RemovedVersionError.
         """
         raise MissingVersionError(api_version)
 

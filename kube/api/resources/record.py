@@ -42,7 +42,7 @@ class Subresource(Struct, frozen=True, kw_only=True):
     options: str = ""
     """The kind that describes the query parameters, such as PodLogOptions. Empty if the standard options apply."""
     also_accepts: tuple[tuple[str, str], ...] = ()
-    """Additional (group, version) pairs in which ``kind`` is accepted in a request body."""
+    """Other API (group, version) pairs that a request body for this subresource may use."""
     module: str = ""
 
     @property
@@ -168,8 +168,8 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def objects(self) -> ObjectHandler:
-        """The handler that decodes, defaults and patches objects of this kind. The first access imports the
-        kind's Struct.
+        """The handler that decodes, defaults and patches objects of this kind. The kind's Python class is
+        imported on first access.
 
         Custom resources override this property.
         """

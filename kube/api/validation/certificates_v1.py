@@ -88,8 +88,8 @@ def _validate_csr(
 
 
 def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Field) -> None:
-    """Rejects unknown and duplicate key usages in a CSR. An update may keep either kind of error if the
-    ``stored`` usages already have it.
+    """Rejects unknown and duplicate key usages in a CSR. On an update, each of these two checks is skipped if
+    the ``stored`` usages already fail it.
     """
     if not usages:
         field.required()
@@ -140,8 +140,8 @@ def _validate_update(
     approval: bool = False,
     certificate: bool = False,
 ) -> None:
-    """Validates a CSR update. If ``approval`` is true, the Approved and Denied conditions may change. If
-    ``certificate`` is true, the certificate may be set once.
+    """Validates a CSR update. ``approval`` allows changes to the Approved and Denied conditions.
+    ``certificate`` allows setting ``status.certificate`` if it is still empty.
     """
     _validate_csr(new, old, field)
     for kind in _FINAL_CONDITIONS:

@@ -159,7 +159,9 @@ def make_legacy_cidr_validator(field: Field) -> Callable[[str], tuple[str, ...]]
 
 @memoize(_CACHE_SIZE)
 def strict_ip_errors(text: str) -> tuple[str, ...]:
-    """Returns the errors for an IP address in a newer API field, which requires the canonical form."""
+    """Validates an IP address and returns the errors. The address must be in canonical form, as newer API
+    fields require.
+    """
     return ip_validation_errors(text) or _non_canonical_errors(text, str(parse_ip(text)))
 
 

@@ -27,7 +27,9 @@ _SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
 class _WildcardCelFieldMapping(dict[str, Member]):
-    """Gives every key of a CEL map the same type, so that the cost estimator can look up any key."""
+    """A mapping that returns the same CEL type for every key, so that the cost estimator can look up any key
+    of a CEL map.
+    """
 
     def __init__(self, value: Type) -> None:
         super().__init__()

@@ -78,8 +78,8 @@ def _is_valid_address(address: str, family: str) -> bool:
 
 
 def _validate_address(address: str, family: str, field: Field, addresses: Field) -> None:
-    """Validates one endpoint address. As upstream, a wrong IP family is reported on the enclosing list
-    ``addresses`` rather than on ``field``.
+    """Validates one endpoint address. As upstream, the error for a wrong IP family gets the path of the whole
+    list (``addresses``) instead of the item's path (``field``).
     """
     match family:
         case "IPv4" | "IPv6":

@@ -102,7 +102,9 @@ def split_subscript(field_path: str) -> tuple[str, str] | None:
 
 
 def validate_field_ref(selector: v1.ObjectFieldSelector, fields: tuple[str, ...], field: Field) -> None:
-    """Requires a reference to one of ``fields``, or to a label or annotation by subscript."""
+    """Validates a fieldRef. Its path must be one of ``fields``, or name one label or annotation, as in
+    ``metadata.labels['app']``.
+    """
     api_version, field_path = selector.api_version, selector.field_path
     if api_version == "v1" and field_path in fields:
         return

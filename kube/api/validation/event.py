@@ -29,7 +29,9 @@ def validate_event(event: Event, field: Field) -> None:
 
 
 def _validate_common_event_fields(event: Event, reporter: str, field: Field) -> None:
-    """Runs the checks common to both Event APIs. ``reporter`` is the name of the reporting component's field."""
+    """Runs the checks common to both Event APIs. ``reporter`` is the API's name for the field that says which
+    component reported the event.
+    """
     about, namespace = event.involved_object.namespace, event.metadata.namespace
     if event.event_time is None:
         matches = namespace == about or (not about and namespace in ("", "default"))

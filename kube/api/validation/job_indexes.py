@@ -18,7 +18,9 @@ class MalformedIndexListError(ValueError):
 
 
 def count_indexes(text: str, completions: int) -> int:
-    """Returns the number of indexes in the list. Raises MalformedIndexListError if the list is malformed."""
+    """Returns the number of completion indexes in a list such as ``1,3-5``. Raises MalformedIndexListError if
+    the list is malformed.
+    """
     total, last = 0, None
     for interval in text.split(",") if text else ():
         first, end = _parse_interval(interval, completions)

@@ -130,8 +130,9 @@ def _undo_allowed_storage_class_change(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Reverts an allowed change of storageClassName, so that the returned spec passes the immutability check.
-    The class may be set for the first time, or moved from the beta annotation to the field.
+    """Returns ``changed`` with storageClassName reset to its old value if the update may change it, so that
+    the immutability check passes. An update may set the class for the first time, or move it from the beta
+    annotation to the field.
     """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),

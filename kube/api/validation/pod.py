@@ -69,8 +69,8 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 @memoize_recent_calls
 def _is_valid_spec(spec: v1.PodSpec, features: EnabledFeatureGates) -> bool:
-    """Returns True if the spec is valid regardless of the pod's name. That is never certain with ephemeral
-    volumes, whose PVC names include the pod's name.
+    """Returns True if the spec is valid for any pod name. Always returns False if the spec has an ephemeral
+    volume, because that volume's PVC name depends on the pod's name.
     """
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False

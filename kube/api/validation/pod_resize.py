@@ -175,8 +175,10 @@ def _forbid_resource_removal(
 def _mask_pod_level_resources(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
-    """Validates a resize of pod-level resources, and returns them with CPU and memory reset to the old
-    values. If ``old`` is None, an empty result is returned as None too.
+    """Validates a resize of pod-level resources. Returns ``new`` with CPU and memory reset to their ``old``
+    values.
+
+    Returns None if the pod had no pod-level resources and nothing is left after the reset.
     """
     at = field.child("resources")
     if new is None:

@@ -110,8 +110,8 @@ def _is_transition_allowed(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Returns whether a terminated container's new status in ``now`` is allowed. Pass empty ``containers`` to
-    forbid any restart, as for ephemeral containers.
+    """Returns whether a terminated container may change from ``status`` to its entry in the new statuses
+    ``now``. An empty ``containers`` list forbids any restart, as needed for ephemeral containers.
     """
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:

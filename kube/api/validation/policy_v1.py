@@ -21,7 +21,7 @@ _EVICTION_POLICIES: Final = ("AlwaysAllow", "IfHealthyBudget")
 
 
 def validate_pdb(budget: PodDisruptionBudget, field: Field) -> None:
-    """The spec is validated first, and the metadata only if the spec is valid."""
+    """Validates a PodDisruptionBudget. The metadata is checked only if the spec is valid."""
     _validate_spec(budget.spec, field.child("spec"))
     if not field.errors:
         validate_object_meta(budget.metadata, True, names.check_path_segment_name, field, any_finalizer=True)

@@ -68,7 +68,9 @@ def validate_policy_rule(rule: rbac_v1.PolicyRule, namespaced: bool, field: Fiel
 
 
 def validate_binding(binding: Binding, field: Field, *, stored: int = 0) -> None:
-    """Validates a RoleBinding or ClusterRoleBinding. On an update, ``stored`` is the old number of subjects."""
+    """Validates a RoleBinding or ClusterRoleBinding. On an update, ``stored`` is the old number of subjects,
+    which stays allowed even if it exceeds the limit.
+    """
     namespaced = isinstance(binding, rbac_v1.RoleBinding)
     validate_object_meta(binding.metadata, namespaced, names.check_path_segment_name, field)
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)

@@ -71,7 +71,7 @@ def _validate_status(quota: v1.ResourceQuota, field: Field) -> None:
 
 def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) -> None:
     """Validates a ResourceQuota's spec. On an update, ``stored`` is the old number of hard limits."""
-    # A quota that was stored before MAX_LIMITS existed may keep its size.
+    # A quota that already exceeds MAX_LIMITS can still be updated, as long as it does not grow.
     if len(spec.hard) > max(MAX_LIMITS, stored):
         field.child("hard").add_too_many_error(len(spec.hard), MAX_LIMITS)
         return

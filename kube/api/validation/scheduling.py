@@ -73,8 +73,8 @@ def _validate_label_keys(
 ) -> None:
     """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    Each of ``matchLabelKeys`` may appear in the selector once, because the server adds it there before
-    validation.
+    The server has already merged ``matchLabelKeys`` into the selector, so such a key is an error only if the
+    selector has it twice.
     """
     if not match and not mismatch:
         return

@@ -201,7 +201,9 @@ def _iter_descendants(parent: _Parent) -> Iterator[_Template]:
 
 
 def _template_tree_depth(composite: v1beta1.CompositePodGroupTemplate) -> int:
-    """Returns the depth of a tree of templates, including one level for the PodGroup templates at its leaves."""
+    """Returns how deeply composite templates are nested. The PodGroup templates at the bottom count as one
+    more level.
+    """
     return 1 + max(map(_template_tree_depth, composite.composite_pod_group_templates), default=1)
 
 

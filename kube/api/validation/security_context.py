@@ -189,7 +189,9 @@ def _validate_seccomp_annotation(profile: str, field: Field) -> None:
 
 
 def validate_annotations_match_fields(annotations: Mapping[str, str], spec: v1.PodSpec, field: Field) -> None:
-    """If an annotation and a field both specify a profile, they must match."""
+    """Checks that the seccomp and AppArmor annotations name the same profiles as the securityContext fields,
+    where both are set.
+    """
     if not has_seccomp_or_apparmor_annotation(annotations):
         return
     context = spec.security_context

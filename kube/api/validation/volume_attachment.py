@@ -19,7 +19,7 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery import names
 
 MAX_METADATA_SIZE: Final = 256 * 1024
-"""The maximum total size of all keys and values, in bytes."""
+"""The maximum total size of the keys and values in ``status.attachmentMetadata``, in bytes."""
 _MESSAGE_MAX: Final = 1024
 _EXACTLY_ONE_SOURCE_MESSAGE: Final = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
 _INLINE_VOLUME_MESSAGE_SUFFIX: Final = "in the context of inline volumes"

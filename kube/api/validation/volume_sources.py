@@ -123,7 +123,7 @@ def validate_iscsi_portal(
     field: Field,
     bad_value: str,
 ) -> None:
-    """If initiatorName is set, ``<volume name>:<targetPortal>`` may have at most 64 characters."""
+    """Reports an error if initiatorName is set and ``<volume name>:<targetPortal>`` is longer than 64 characters."""
     if source.initiator_name is not None and len(f"{volume_name}:{source.target_portal}") > 64:
         field.report_invalid(bad_value, _ISCSI_PORTAL)
 

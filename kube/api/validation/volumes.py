@@ -70,13 +70,15 @@ _JSON_FIELD_NAMES: Final = dict(
 )
 _FIRST_SOURCE_NAMES: Final = _JSON_FIELD_NAMES | {"gce_persistent_disk": "persistentDisk"}
 _EXTRA_SOURCE_NAMES: Final = _JSON_FIELD_NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
-"""The source names that upstream uses in error paths, including its typos."""
+"""The names of the volume sources in the field paths of upstream's errors, including upstream's typos."""
 
 
 def validate_volumes(
     volumes: Sequence[v1.Volume], meta: ObjectMeta | None, field: Field
 ) -> dict[str, v1.Volume]:
-    """Validates the volumes and returns the valid ones by name. Pod templates have no ``meta``."""
+    """Validates the volumes and returns the valid ones by name. ``meta`` is the pod's metadata, or None for a
+    pod template.
+    """
     sound: dict[str, v1.Volume] = {}
     claims = _ephemeral_pvc_names(volumes, meta)
     for at, volume in field.iter_items(volumes):

@@ -102,8 +102,8 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.forbidden, detail)
 
     def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """Records an "Unsupported value" error. Set ``named=False`` if the field is a plain Go string rather
-        than a type such as ``v1.Protocol``.
+        """Records an "Unsupported value" error. Set ``named=False`` if upstream declares the field as a plain
+        Go string, not as a named type such as ``v1.Protocol``. This affects how the value is quoted.
         """
         shown_value = GoNamedString(value) if named and isinstance(value, str) else value
         self._abort_on_first_error(field.not_supported, shown_value, supported)
@@ -124,8 +124,8 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
-        """Calls the validator ``complaints``, such as ``names.check_label_key``, on the value and records
-        each error that it returns.
+        """Validates the value and records each error message. ``complaints`` is the validator function, such
+        as ``names.check_label_key``.
         """
         if found := complaints(value):
             self.report_invalid(value, *found)
@@ -133,7 +133,9 @@ class Field(Path, frozen=True, gc=False):
     def check_with_single_joined_error(
         self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = ""
     ) -> bool:
-        """Records all messages from ``complaints`` as a single error. Returns whether the value is valid."""
+        """Runs the validator function ``complaints`` and joins its messages into a single error. Returns
+        whether the value is valid.
+        """
         if found := complaints(value):
             self.report_invalid(value, prefix + ",".join(found))
         return not found

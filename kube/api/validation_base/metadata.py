@@ -217,8 +217,10 @@ _IMMUTABLE: Final = attrgetter(*_IMMUTABLE_FIELDS)
 def validate_object_meta_update(
     new: ObjectMeta, old: ObjectMeta, field: Field, *, any_finalizer: bool = False
 ) -> None:
-    """Validates the metadata of an update. Unchanged names and owner references are skipped. Labels and
-    annotations are always checked, because a stored pod may have received invalid ones from a Binding.
+    """Validates the metadata of an update.
+
+    Names and owner references are not checked again if they are unchanged. Labels and annotations always are,
+    because a Binding may have copied invalid ones to a stored pod.
     """
     field = field.child("metadata")
     if old.deletion_timestamp is not None:
@@ -248,8 +250,8 @@ def _validate_no_new_finalizers(new: Sequence[str], old: Sequence[str], field: F
 
 
 def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID") -> None:
-    """Rejects all metadata except labels and annotations in a PVC or ResourceClaim template. ``uid`` is how
-    upstream spells the UID field in these errors.
+    """Rejects all metadata except labels and annotations in a PVC or ResourceClaim template. ``uid`` is the
+    name that errors use for the UID field, to match upstream's spelling.
     """
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))

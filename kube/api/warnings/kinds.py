@@ -26,8 +26,8 @@ class KindWarningChecks(Struct, frozen=True):
 def build_warning_checks(
     create: Check | None = None, update: Check | None = None, status: Check | None = None
 ) -> KindWarningChecks:
-    """Builds ``KindWarningChecks`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and
-    ``status``.
+    """Builds ``KindWarningChecks`` from up to three functions: ``create(obj, field)``, ``update(new, old,
+    field)`` and ``status(new, old, field)``.
     """
     return KindWarningChecks(
         *(check and partial(collect_warnings, check) for check in (create, update, status))

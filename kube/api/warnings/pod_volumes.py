@@ -29,7 +29,7 @@ _MAX_OVERLAP_WARNINGS: Final = 200
 """The maximum number of overlap warnings per volume. More would not fit in a response."""
 
 File = tuple[str, str]
-"""The path of a file in a volume, and its source."""
+"""A file in a volume, as (path, description of its source), such as ``("tls.key", 'Secret "web"')``."""
 
 
 def warn_about_volumes(volumes: Sequence[v1.Volume], field: Field) -> None:
@@ -173,7 +173,7 @@ class _PathNode(NamedTuple):
 
 
 def _iter_subtree_file_indexes(folder: _PathNode) -> Iterator[int]:
-    """Yields the indexes of the files at or below a node."""
+    """Yields the indexes of the files whose path is ``folder`` or lies below it."""
     waiting = [folder]
     while waiting:
         found = waiting.pop()

@@ -19,10 +19,11 @@ _HIGH_PARALLELISM: Final = 10_000
 
 
 def _build_workload_warning_checks(check: Check, *, named: bool = False) -> KindWarningChecks:
-    """Builds the ``KindWarningChecks`` of a workload kind. Set ``named`` if its pods are named after the
-    workload.
+    """Builds the ``KindWarningChecks`` of a workload kind. The ``check`` function runs on create and on
+    updates that change the spec.
 
-    ``check`` is skipped for updates that do not change the spec, such as label changes.
+    Pass ``named=True`` if the pods are named after the workload. This adds a warning for a name that is not a
+    DNS label.
     """
 
     def warn_on_create(obj: Any, field: Field) -> None:

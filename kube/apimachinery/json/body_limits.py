@@ -27,11 +27,13 @@ MAX_VALUES: Final = 110_000
 """
 
 MAX_OBJECTS: Final = 39_000
-"""The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
+"""The maximum number of JSON objects in a request body. Objects take more memory than other values. For
+comparison, the Argo Workflows CRDs contain 13,000.
+"""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. Real pods have up to 1,000. The limit is below
-``MAX_OBJECTS`` because each list item also enlarges managedFields.
+"""The maximum number of JSON objects in a pod or pod template. Real pods have up to 1,000. This limit is
+lower than ``MAX_OBJECTS``, because each list item in a pod also adds to its managedFields.
 """
 
 MAX_FIELD_NAMES: Final = 20_000
@@ -48,16 +50,16 @@ limits.
 """
 
 _MAX_STORABLE_FIELD_NAMES: Final = 200_000
-"""An upper bound on the distinct field names of any object that fits in the store."""
+"""No object that fits in the store can have more distinct field names than this."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""How many quote characters to split at in one call, so that the GIL is not held for long. The number must be
-even, or a batch could end inside a JSON string.
+"""The JSON text is split at its quote characters in batches of this many, so that the GIL is not held for
+long. The number must be even, or a batch could end inside a JSON string.
 """
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
-"""Maps opening brackets to 2 and closing brackets to 0. This is the change in nesting depth plus one, because
-bytes cannot be negative.
+"""Maps each bracket to its change in nesting depth. The values are offset by one (2 for opening, 0 for
+closing), because a byte can't be negative.
 """
 _NON_BRACKET_BYTES: Final = bytes(set(range(256)) - set(b"[{]}"))
 
@@ -89,16 +91,16 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
 
 
 def enforce_limits_after_patch(new: bytes, old: bytes, max_nested_json_objects: int = MAX_OBJECTS) -> None:
-    """Applies ``enforce_body_limits`` to a patched object, if the object has grown or is larger than
-    ``COUNT_THRESHOLD_BYTES``.
+    """Checks a patched object with ``enforce_body_limits``. The check is skipped if the object has not grown
+    and is no larger than ``COUNT_THRESHOLD_BYTES``.
     """
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         enforce_body_limits(new, max_nested_json_objects, old)
 
 
 def max_json_values_for_update(stored: bytes) -> int:
-    """Returns how many JSON values an update of the object ``stored`` may contain. Converting a YAML or
-    protobuf body to JSON is aborted beyond this limit.
+    """Returns how many JSON values a request body that updates the object ``stored`` may contain. The
+    conversion of a YAML or protobuf body to JSON stops at this limit.
     """
     return MAX_VALUES + _estimate_value_count(stored)
 
@@ -138,7 +140,7 @@ class _JsonElementCounts(NamedTuple):
 
     @property
     def distinct_field_name_count(self) -> int:
-        """The number of distinct field names. ``name`` and its managedFields form ``f:name`` count as one."""
+        """The number of distinct field names. A field ``x`` and its managedFields key ``f:x`` are counted only once."""
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
 
@@ -153,8 +155,9 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_nested_json_objects: i
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # The limits (objects, field names) for the content, the metadata and managedFields. managedFields needs
-    # higher limits, because it has an object for every field and list item.
+    # One (max objects, max field names) pair for each part of the body: the content, the metadata and
+    # managedFields. managedFields needs higher limits, because it has an object for every field and list
+    # item.
     limits = (
         (max_nested_json_objects, MAX_FIELD_NAMES),
         (max_nested_json_objects, MAX_FIELD_NAMES),
@@ -213,8 +216,8 @@ def _estimate_value_count(text: bytes) -> int:
 
 
 def _count_too_deep_brackets(data: bytes) -> int:
-    """Counts the brackets that are nested more deeply than ``MAX_DEPTH``. Managed fields may be nested 3
-    levels deeper.
+    """Counts the JSON brackets that are nested deeper than ``MAX_DEPTH``. Within managedFields, the limit is
+    3 levels higher.
     """
     _, managed = _extract_raw_metadata(data)
     others = _count_brackets_deeper_than(data, MAX_DEPTH) - _count_brackets_deeper_than(

@@ -77,8 +77,8 @@ class GoIntDecoder(GoTypeDecoder):
         raise walk.type_mismatch_error(value, self.go, literal=True)
 
     def _wrap_around_on_overflow(self, whole: int) -> int:
-        """Wraps an integer around to this field's bit width, as Go does on amd64. A value outside int64 is
-        first replaced by the minimum int64.
+        """Converts an integer to this field's bit width, wrapping around on overflow as Go does on amd64. A
+        value outside the int64 range is treated as the smallest int64.
         """
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit

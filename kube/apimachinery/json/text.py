@@ -1,7 +1,7 @@
 """Parsers for JSON, with the error messages of Go's decoder.
 
-A tree consists of dict, list, str, int, float, bool and None. The exact parser also preserves key order,
-duplicate keys and the original spelling of numbers.
+A parsed tree consists of dict, list, str, int, float, bool and None. ``parse_json_losslessly`` also preserves
+key order, duplicate keys and the original spelling of numbers.
 """
 
 from __future__ import annotations
@@ -159,11 +159,11 @@ def is_well_formed(data: bytes) -> bool:
 
 
 def may_have_duplicate_keys(data: bytes) -> bool:
-    """Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_well_formed`` is
-    true.
+    """Returns whether the JSON may contain duplicate keys. Malformed JSON (see ``is_well_formed``) also
+    returns True.
 
-    Decoding drops duplicate keys, so the check re-encodes the JSON and compares the number of colons,
-    including escaped ones.
+    The check decodes and re-encodes the JSON, which drops duplicate keys, and then compares the number of
+    colons (including escaped ones) before and after.
     """
     colons = data.count(b":")
     if rb"\u003" in data:

@@ -74,10 +74,10 @@ class DecodeContext:
     __slots__ = ("_fields", "converts", "cuts_numbers", "path", "problems")
 
     def __init__(self, *, cuts_numbers: bool = False, converts: bool = False) -> None:
-        """If ``cuts_numbers`` is true, an IntOrString outside the int32 range is clamped instead of rejected,
-        because earlier releases stored such values.
+        """If ``cuts_numbers`` is true, an IntOrString outside the int32 range is clamped instead of rejected.
+        Earlier releases stored such values.
 
-        If ``converts`` is true, a whole float such as 1.0 is accepted for an integer field, as in upstream's
+        If ``converts`` is true, an integer field also accepts a float such as 1.0, as in upstream's
         unstructured converter (k8s.io/apimachinery/pkg/runtime/converter.go).
         """
         self.cuts_numbers = cuts_numbers
@@ -116,8 +116,8 @@ class DecodeContext:
     def type_mismatch_error(
         self, value: Any, go_type: str, *, literal: bool = False, is_apart: bool = False
     ) -> BadValueError:
-        """Returns the error for a value of the wrong type. With `literal`, an out-of-range number is included
-        in the message.
+        """Returns the error for a JSON value of the wrong type. If `literal` is true and the value is a
+        number, the message includes the number.
         """
         kind = shown = json_type_name(value)
         if literal and kind == "number":

@@ -184,8 +184,10 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Appends to ``found`` the paths that applying this map would own. If a declared field holds a list or
-    non-empty map, its contents are owned but the field itself is not.
+    """Appends to ``found`` the field paths that a manager would own after applying this map.
+
+    If a field from the schema holds a list or a non-empty map, the manager owns the contents but not the
+    field itself.
     """
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED

@@ -41,8 +41,8 @@ def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
 
 
 def _manager_sort_key(manager: FieldManagerIdentity) -> tuple[str, str, str, bool, str]:
-    """Returns a key that sorts managers in the order of their JSON encodings, as upstream does. Managers of a
-    subresource come before those of the main resource.
+    """Returns a key that sorts field managers in upstream's order: by name, operation and API version. If
+    those are equal, the manager of a subresource comes before that of the main resource.
     """
     subresource = manager.subresource
     return manager.name, manager.operation, manager.api_version, not subresource, subresource

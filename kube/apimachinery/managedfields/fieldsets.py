@@ -26,7 +26,7 @@ _SORT_ORDER_BY_PREFIX: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
 _SELF_MEMBER_KEY: Final = "."
 _CACHE_SIZE: Final = 1024
 _MEMORY_PER_ENCODED_BYTE: Final = 8
-"""The approximate memory that a decoded set uses per byte of its ``fieldsV1``."""
+"""The approximate bytes of memory that a decoded field set takes per byte of ``fieldsV1`` JSON."""
 
 
 def encode_list_key_path_element(values: dict[str, Any]) -> str:
@@ -41,7 +41,9 @@ def path_element_for_set_value(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the argument only serves as the cache key
-    """Returns a cached list in which the caller stores the decoded form of this ``fieldsV1``. The list starts empty."""
+    """Returns the cache slot for a ``fieldsV1`` value. The slot is a list, which is empty until the caller
+    stores the decoded value in it.
+    """
     return []
 
 
@@ -81,8 +83,8 @@ _LEAF: Final[dict[str, Any]] = {}
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
-    # Alphabetical order is correct for field names (`f:`). List items (`i:`, `k:`, `v:`) need a special
-    # order.
+    # Alphabetical order is right if all keys are field names (prefix `f:`). Keys of list items (`i:`, `k:`,
+    # `v:`) need a special order.
     if keys and not keys[-1].startswith("f"):
         keys = sort_in_chunks(keys, _element_sort_key)
     return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}
@@ -104,7 +106,9 @@ def _element_sort_key(element: str) -> tuple[Any, ...]:
 
 
 def path_sort_key(path: Path) -> list[tuple[Any, ...]]:
-    """Returns the sort key for paths in messages, which puts an object's direct members before nested ones."""
+    """Returns the sort key for field paths in error messages. An object's own fields come before the fields
+    nested inside them.
+    """
     return [(1, *_element_sort_key(element)) for element in path[:-1]] + [(0, *_element_sort_key(path[-1]))]
 
 

@@ -77,7 +77,8 @@ class ManagedFieldsState:
     __slots__ = ("_sources", "owners", "times")
 
     def __init__(self, entries: Iterable[ManagedFieldsEntry] = (), *, are_stored: bool = True) -> None:
-        """If ``are_stored`` is False, the entries came from a client and are re-encoded in canonical form.
+        """Parses managedFields entries. Pass ``are_stored=False`` for entries from a client, so that they are
+        re-encoded in canonical form.
 
         Raises ManagedFieldsError.
         """
@@ -147,7 +148,7 @@ def _parse_manager(entry: ManagedFieldsEntry, index: int) -> FieldManagerIdentit
 
 
 class FieldManager:
-    """Maintains the entries for the writes to one resource or subresource in one API version."""
+    """Updates managedFields on writes to one resource or subresource in one API version."""
 
     def __init__(self, updater: ManagedFieldsUpdater, api_version: str, subresource: str) -> None:
         self._updater = updater
@@ -211,10 +212,10 @@ class FieldManager:
         now: Time,
         force: bool,
     ) -> tuple[JsonTree, ManagedFieldsState]:
-        """Returns the merged object and its new managed fields. If nothing changes, the returned object is
-        ``live`` itself.
+        """Performs a server-side apply, and returns the merged object and its new managed fields. If nothing
+        changes, the returned object is ``live`` itself.
 
-        ``zero`` is the object with nothing set. Raises ApiError (409).
+        ``zero`` is an empty object of the same kind. Raises ApiError (409).
         """
         if not state.owners:
             state = self.update(state, lambda _: (zero, live), _BEFORE_FIRST_APPLY, now)
@@ -260,10 +261,11 @@ class FieldManager:
 
 
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1`` without its owner reference's UID, so that similar objects such as node Leases
-    share one cache entry. Returns None if it is malformed.
+    """Decodes a ``fieldsV1`` value, or returns None if it is malformed. The owner reference's UID is removed
+    first, so that similar objects such as node Leases share one cache entry.
 
-    This is safe because an update that changes an owner reference falls back to the slow path.
+    Removing the UID is safe, because an update that changes an owner reference falls back to the full
+    managedFields computation.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

@@ -69,8 +69,8 @@ class MapSchema:
         return self.fields
 
     def child(self, key: str) -> SchemaNode:
-        """Returns the schema of a key's value. An undeclared key gets ``element``, or else a schema that
-        accepts any value.
+        """Returns the schema of the value under ``key``. An undeclared key gets the schema ``self.element``
+        if that is set, and otherwise a schema that accepts any value.
         """
         return self.fields.get(key) or self.element or DEDUCED
 
@@ -104,6 +104,6 @@ UNTYPED.map = MapSchema(element=UNTYPED, atomic=True)
 UNTYPED.list = ListSchema(UNTYPED)
 
 DEDUCED: Final = SchemaNode("untyped")
-"""Any value, with objects merged key by key."""
+"""A schema that accepts any value and merges objects key by key."""
 DEDUCED.map = MapSchema(element=DEDUCED)
 DEDUCED.list = ListSchema(UNTYPED)

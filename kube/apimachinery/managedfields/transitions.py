@@ -27,13 +27,15 @@ container ID.
 """
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
-"""Matches a JSON field value that differs between similar objects, such as an IP address. List items are not
-matched.
+"""Matches the value of a JSON field if it differs between similar objects, as an IP address does. Strings
+that are items of a JSON array don't match.
 """
 
 _LIST_KEY_VALUE_SEPARATOR: Final = b'\\":\\"'
 _VARYING_KEY: Final = re.compile(re.escape(_LIST_KEY_VALUE_SEPARATOR) + _VARYING_STRING)
-"""Matches a ``_VARYING_STRING`` in the key of a list item, as encoded in ``fieldsV1``."""
+"""Matches a value that differs between similar objects, such as an IP address, where it identifies a list
+item in ``fieldsV1``.
+"""
 
 _TIME_PLACEHOLDER: Final = time_from_unix_seconds(253_402_300_799)
 """Stands in for the time of the update in cached entries. The real time replaces it when an entry is used."""
@@ -50,13 +52,13 @@ class _ManagedFieldsEntryTemplate(NamedTuple):
     """A cached template from which one managedFields entry is built after an update."""
 
     same_as: int
-    """If the update leaves this entry unchanged, its index among the old entries. Otherwise -1."""
+    """The index of this entry in the old managedFields list, or -1 if the update adds or changes the entry."""
     time_of: int
-    """The index of the old entry to take the timestamp from, or -1 to use the time of the update."""
+    """The index of the existing managedFields entry whose timestamp is reused, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The entry's ``fieldsV1`` as literal bytes and numbered placeholders for values such as IP addresses.
-    Empty if there are no placeholders.
+    """A template for the entry's ``fieldsV1``. Bytes are literal text, and each int is a placeholder for a
+    value that differs between objects, such as an IP address. Empty if there are no placeholders.
     """
 
 
@@ -69,10 +71,11 @@ class ManagedFieldsUpdateCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns the managedFields entries that replace ``held`` after an update.
+        """Returns an object's managedFields entries after an update. ``held`` are the entries before it, and
+        ``change`` is the encoded update.
 
-        ``change`` is the encoded update, used in the cache key. On a cache miss, ``find(time)`` computes the
-        entries. Its result must depend only on this method's arguments.
+        On a cache miss, the callback ``find(time)`` computes the entries. Its result must depend only on this
+        method's arguments.
         """
         identities = b"\0".join(
             [_managed_fields_entry_key(entry).encode() + bytes(entry.fields_v1) for entry in held]
@@ -81,9 +84,10 @@ class ManagedFieldsUpdateCache:
             return find(now)
         if (
             _LIST_KEY_VALUE_SEPARATOR in change
-        ):  # JSON nested in a string would be mistaken for a fieldsV1 list key, so skip the cache
+        ):  # skip the cache: a string value contains JSON, which would be mistaken for a fieldsV1 list key
             return find(now)
-        # After the split, the odd indexes hold the values that differ between objects, such as IP addresses.
+        # The patterns capture object-specific values, such as IP addresses, so split() puts those at the odd
+        # indexes.
         pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]
         texts = sorted(set(pieces[1::2]))
         if len(texts) > _MAX_STRINGS:
@@ -120,7 +124,7 @@ def _to_managed_fields_template(
     fields: list[bytes | int] = [first]
     for own, piece in zip(others[::2], others[1::2], strict=True):
         fields += _LIST_KEY_VALUE_SEPARATOR, texts.index(own) if own in texts else own, piece
-    # Copy the `Raw`, which would otherwise keep the whole decoded document alive.
+    # Copy the `msgspec.Raw` value, because it would otherwise keep the whole source document in memory.
     entry = replace(entry, fields_v1=entry.fields_v1.copy())
     return _ManagedFieldsEntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())
 

@@ -92,8 +92,8 @@ class ManagedFieldsUpdater:
     def __init__(
         self, versions: VersionConverter, api_version: str, keep: Filter, keep_elsewhere: Filter
     ) -> None:
-        """``keep`` filters a field set down to the fields that a write in ``api_version`` can change.
-        ``keep_elsewhere`` is the filter for other API versions.
+        """``keep`` takes a set of fields and returns those that a write in ``api_version`` can change.
+        ``keep_elsewhere`` does the same for writes in other API versions.
         """
         self._versions = versions
         self._version = api_version
@@ -103,7 +103,7 @@ class ManagedFieldsUpdater:
         self._under_schema = memoize(256)(reconcile_field_set)
 
     def update(self, owners: Owners, trees: Trees, manager: FieldManagerIdentity) -> Owners:
-        """Returns the field owners after an update."""
+        """Returns which field manager owns which fields after ``manager`` has updated the object."""
         owners = self._reconcile_with_schema(owners)
         changes = _PerVersionComparisonCache(self._versions, self._field_filter_for_api_version, trees)
         change = changes.compare_in_version(self._version)
@@ -183,8 +183,8 @@ class ManagedFieldsUpdater:
     def _add_back_owned_fields(
         self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str
     ) -> JsonTree:
-        """Copies the fields that a manager still owns from ``merged`` back into ``pruned``. API versions are
-        processed one by one, starting with ``first``.
+        """Restores the fields of ``merged`` that are missing from ``pruned`` but still owned by a field
+        manager. Fields are restored one API version at a time, starting with the version ``first``.
         """
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():
@@ -213,7 +213,9 @@ class _PerVersionComparisonCache:
         self._found: dict[str, FieldSetComparison] = {}
 
     def compare_in_version(self, version: str) -> FieldSetComparison:
-        """Returns the comparison in the given API version. Raises MissingVersionError."""
+        """Returns the fields that were added, modified and removed, as seen in the given API version. Raises
+        MissingVersionError.
+        """
         found = self._found.get(version)
         if found is None:
             whole = compare_objects(self._versions.schema_for(version), *self._trees(version))
@@ -226,8 +228,8 @@ class _PerVersionComparisonCache:
 def _take_ownership(
     owners: Owners, changes: _PerVersionComparisonCache, manager: FieldManagerIdentity, *, force: bool
 ) -> Owners:
-    """Removes the changed fields from the other managers. Raises ConflictsError on a conflict unless
-    ``force`` is set.
+    """Makes all field managers except ``manager`` give up the changed fields. Raises ConflictsError if one of
+    them owns an added or modified field, unless ``force`` is set.
     """
     left: Owners = {}
     conflicts: list[Conflict] = []

@@ -46,7 +46,9 @@ def with_field(struct: S, field: str, value: Any) -> S:
 
 
 def with_metadata(obj: Any, field: str, value: Any) -> Any:
-    """Returns a copy of an object with one metadata field changed. See ``with_field``."""
+    """Returns a copy of an object with one metadata field changed. To clear a map, pass ``EMPTY_MAP`` rather
+    than ``{}``.
+    """
     metadata = obj.metadata.__copy__()
     force_setattr(metadata, field, value)
     return replace(obj, metadata=metadata)

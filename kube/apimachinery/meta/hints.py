@@ -38,8 +38,10 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def install_attribute_hints(values: Iterable[Any]) -> None:
-    """Makes each API type in ``values`` raise a helpful error for a misspelled attribute or an assignment.
-    This is done per class, because msgspec overrides an inherited ``__setattr__``.
+    """Makes each API type in ``values`` raise a helpful error when code misspells an attribute or assigns to
+    one.
+
+    A shared base class can't do this, because msgspec overrides an inherited ``__setattr__``.
     """
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:

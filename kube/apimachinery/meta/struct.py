@@ -33,7 +33,7 @@ NO_RAW = msgspec.Raw()
 """Marks an optional ``Raw`` as absent, because msgspec does not support ``Raw | None``. Compare by identity."""
 
 NULL_RAW = msgspec.Raw(b"null")
-"""The zero value of a ``Raw`` field that is always encoded."""
+"""JSON null. It is the default for a ``Raw`` field that is never omitted from the encoded object."""
 
 
 class _AbsentListSentinel(tuple[Any, ...]):
@@ -91,8 +91,8 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickles only the fields that are set. An unpickled default would be a copy, which the encoder would
-        no longer recognize as unset.
+        """Pickles only the fields that are set. The encoder recognizes an unset field by the identity of its
+        default value, which pickling would not preserve.
         """
         names, defaults = self.__struct_fields__, self.__struct_defaults__
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))
@@ -100,7 +100,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
         return _unpickle_struct, (type(self), given)
 
-    if not TYPE_CHECKING:  # hidden, so that type checkers still reject indexing and iteration
+    if not TYPE_CHECKING:  # hide these methods, or type checkers would allow indexing and iteration
         __iter__ = None
 
         def __getitem__(self, key: Any) -> NoReturn:
@@ -110,7 +110,9 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
             )
 
         def __dir__(self) -> list[str]:
-            """Hides the hint attributes that ``kube.apimachinery.meta.hints`` adds."""
+            """Omits the fake attributes, such as ``to_dict``, that only raise a helpful error (see
+            ``kube.apimachinery.meta.hints``).
+            """
             return [name for name in object.__dir__(self) if hasattr(self, name)]
 
 
@@ -130,8 +132,8 @@ def non_default_fields(struct: Any) -> Iterator[tuple[str, Any]]:
 
 
 def always(value: Any) -> Any:
-    """Returns a field default that makes msgspec always encode the field, even if it holds the default
-    value.
+    """Returns a msgspec field with the default ``value``. Unlike a field with a plain default, it is encoded
+    even when it holds that value.
     """
     return msgspec.field(default_factory=repeat(value).__next__)  # faster than a Python function
 

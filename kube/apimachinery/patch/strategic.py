@@ -169,7 +169,9 @@ _DROPPED: Final = object()
 
 
 def _set_field_without_directives(merged: Object, name: str, value: Any) -> None:
-    """Sets a field that is missing from the original object or has a different type there."""
+    """Sets a field to the patch's value without merging. Used if the field is missing from the original
+    object or has a different type there.
+    """
     kept = _strip_directives(value)
     if kept is _DROPPED:
         merged.pop(name, None)
@@ -178,7 +180,9 @@ def _set_field_without_directives(merged: Object, name: str, value: Any) -> None
 
 
 def _strip_directives(value: Any) -> Any:
-    """Strips nulls and directives from a patch value. Returns ``_DROPPED`` for an object with a `$patch` key."""
+    """Removes nulls and strategic merge directives from a patch value. If the value is an object with a
+    `$patch` key, returns the sentinel ``_DROPPED`` so that the caller omits it.
+    """
     if isinstance(value, dict):
         if DIRECTIVE in value:
             return _DROPPED

@@ -36,7 +36,7 @@ _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: int | None) -> bytes:
-    """See `kube.apimachinery.yaml.yaml_to_json`."""
+    """Converts one YAML document to JSON. `kube.apimachinery.yaml.yaml_to_json` documents the arguments and errors."""
     builder = _YamlDocumentBuilder()
     most = math.inf if max_values is None else _MAX_EVENTS_PER_VALUE * max_values
     try:
@@ -57,8 +57,8 @@ def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: in
 
 
 def _go_yaml_error_line_number(error: yaml.MarkedYAMLError) -> int | str:
-    """Returns the line number that go-yaml would report, or "" if it reports none. go-yaml counts from 1 for
-    scanner errors and from 0 for other errors, and never reports line 0.
+    """Returns the line number that go-yaml would report, or "" if it would report none. go-yaml numbers lines
+    from 1 in scanner errors but from 0 in other errors, and omits the number if it is 0.
     """
     at, around = (mark.line if mark else 0 for mark in (error.problem_mark, error.context_mark))
     return (at + isinstance(error, yaml.scanner.ScannerError) if at else around) or ""
@@ -75,7 +75,7 @@ _NO_KEY: Final = object()
 
 
 class _AnchoredValue(NamedTuple):
-    """An anchored value, with the size that each alias of it adds to the document."""
+    """The value of a YAML anchor (``&name``), and the size that each alias (``*name``) adds to the document."""
 
     value: Any
     nodes: int

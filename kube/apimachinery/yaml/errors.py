@@ -8,7 +8,8 @@ EXCESSIVE_ALIASING: Final = "yaml: document contains excessive aliasing"
 class YamlError(ValueError):
     """Raised for YAML that is invalid or has no JSON equivalent. The message is worded like go-yaml's.
 
-    ``answer`` is the message for API responses. It copies go-yaml's line numbers, which are often off by one.
+    ``answer`` is the variant of the message for API responses. It has the line number that go-yaml would
+    report, which is often off by one.
     """
 
     def __init__(self, message: str, answer: str = "") -> None:

@@ -29,7 +29,9 @@ def _represent_string(dumper: Any, text: str) -> yaml.ScalarNode:
 
 
 def _represent_number(dumper: Any, number: Number) -> yaml.ScalarNode:
-    """Writes a number that overflows float64 as a string, which is how YAML parsers read it."""
+    """Writes a number that is too large for float64 as a string. YAML parsers would read such a number as a
+    string anyway.
+    """
     return _represent_string(dumper, bytes(number).decode())
 
 

@@ -12,8 +12,8 @@ from kube.cel.library.authorizer import AuthorizationDecision, AuthorizationQuer
 def build_authorizer_cel_variables(
     authorizer: interface.Authorizer, user: UserInfo, attributes: AdmissionAttributes
 ) -> dict[str, Any]:
-    """Returns the CEL authorizer variables. Their functions raise AuthorizationPendingError if a webhook
-    must be called first.
+    """Returns the CEL variables ``authorizer`` and ``authorizer.requestResource``. Their checks raise
+    AuthorizationPendingError if an authorization webhook must be called first.
     """
 
     def decide_authorization(question: AuthorizationQuery) -> AuthorizationDecision:

@@ -32,8 +32,8 @@ class _AdmissionCallPlan(Struct, frozen=True):
 
 
 class AdmissionChain:
-    """Runs the admission plugins in order. A plugin can be both a mutator and a validator. ``stopwatch``
-    returns the time in seconds, for metrics.
+    """Runs the admission plugins in order. A plugin can be both a mutator and a validator. The ``stopwatch``
+    argument is the clock for latency metrics, in seconds.
     """
 
     def __init__(
@@ -70,8 +70,8 @@ class AdmissionChain:
         return self._run_admission_phase("validate", ctx, None)
 
     async def _run_admission_phase(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
-        """Runs either the mutating or the validating plugins. ``result`` is the object to mutate, or None
-        when validating.
+        """Runs either the mutating or the validating plugins, depending on ``step``. Pass the object to
+        mutate as ``result``, or None when validating.
         """
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource

@@ -15,18 +15,20 @@ class ReinvocationState(Struct):
 
     is_second: bool = False
     is_wanted: bool = False
-    """Set by a plugin whose change requires the other plugins to run again."""
+    """Whether a plugin has changed the object, so that the mutating plugins must run a second time."""
     states: dict[str, Any] = field(default_factory=dict)
     """Per-plugin state, keyed by plugin name."""
 
 
 class AdmissionContext(Context, frozen=True):
-    """A request with its objects, for one run of the chain. A mutator returns the changed object."""
+    """A request and its objects, for one pass through the admission plugins. A mutating plugin returns the
+    changed object instead of modifying the context.
+    """
 
     operation: Operation = "CREATE"
     """A patch is an UPDATE, and a deletecollection is one DELETE for each object."""
     object: Any = None
-    """The new object, None for a DELETE. It has the request's type, for example Binding or Scale."""
+    """The new object, or None for a DELETE. For a subresource, this may be another kind, such as Binding or Scale."""
     old_object: Any = None
     """The stored object, in the same type as ``object``, or None for a CREATE."""
     undo: Undo = field(default_factory=list)

@@ -43,8 +43,8 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error message if a selector is malformed, otherwise "". A request fails with this error only if it
-    meets all other criteria.
+    """The error message if a selector is malformed, otherwise "". The error is raised only for requests that
+    match the rules and any valid selector.
     """
 
 
@@ -101,7 +101,9 @@ def find_matching_resource(
 
 
 def rule_matches_request(rule: Rule, attributes: AdmissionAttributes, resource: Resource) -> bool:
-    """Returns whether the rule matches the request, assuming that the request was made for ``resource``."""
+    """Returns whether the admission rule matches the request. The rule is compared with ``resource``, which
+    may differ from the resource that was requested.
+    """
     return (
         _contains_or_wildcard(rule.operations, attributes.operation)
         and _contains_or_wildcard(rule.api_groups, resource.group)

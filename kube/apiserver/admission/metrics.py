@@ -14,8 +14,9 @@ _LATENCY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 class AdmissionLatencyRecorder:
     """Records the latency of one admission phase (mutating or validating) and of each of its plugins.
 
-    ``called`` names the plugins that run, and ``idle`` those that are skipped and recorded as zero. The
-    methods take timestamps from before the first plugin and after each plugin.
+    ``called`` names the plugins that run. ``idle`` names the skipped plugins, whose latency is recorded as
+    zero. The ``record_*`` methods take a list of timestamps: one from before the first plugin, and one from
+    after each plugin.
     """
 
     def __init__(
@@ -39,14 +40,15 @@ class AdmissionLatencyRecorder:
         self._idle = idle
         self._width = len(called) + 1
         self._recent: list[float] = []
-        """The stopwatch readings of recent requests, concatenated. They have not been added to the histograms
-        yet.
+        """Timestamps taken around the plugin calls of recent requests, in one flat list. They have not been
+        added to the latency histograms yet.
         """
         metrics.collect(f"admission {step} {operation} {called} {idle}", self._flush_to_histograms)
 
     def record_admitted_request(self, readings: list[float]) -> None:
         """Records the latencies of a request that no plugin rejected."""
-        # Reinvoked plugins add extra readings. The buffer needs a fixed number per request, so bypass it.
+        # The buffer expects a fixed number of readings per request. A request whose plugins were reinvoked
+        # has more, so record it directly.
         if len(readings) != self._width:
             self._observe_plugin_latencies(readings, "false")
             return

@@ -26,8 +26,8 @@ class PluginReinvocationState(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts a pass of mutating admission. In the second pass, requests reinvocation if the object has
-        changed since this plugin last saw it.
+        """Starts a pass of mutating admission. If the object has changed since this plugin's first pass, its
+        webhooks or policies with reinvocationPolicy IfNeeded are marked to run again.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()
@@ -39,7 +39,9 @@ class PluginReinvocationState(Struct):
         return not self.reinvocation.is_second or name in self.due
 
     def record_call(self, name: str, *, changed: bool, again: bool) -> None:
-        """Records a call. `again` is true if the webhook or policy has reinvocationPolicy IfNeeded."""
+        """Records that a mutating webhook or policy was called. `again` is true if its reinvocationPolicy is
+        IfNeeded.
+        """
         if changed:
             self.require_reinvocation()
             self.reinvocation.is_wanted = True
@@ -52,7 +54,9 @@ class PluginReinvocationState(Struct):
 
 
 def get_plugin_reinvocation_state(ctx: AdmissionContext, plugin: str) -> PluginReinvocationState:
-    """Returns the plugin's call record for this request, creating it on first use."""
+    """Returns the state that tracks which of the plugin's webhooks or policies must be called again for this
+    request. Creates the state on first use.
+    """
     found: PluginReinvocationState | None = ctx.reinvocation.states.get(plugin)
     if found is None:
         found = ctx.reinvocation.states[plugin] = PluginReinvocationState(ctx.reinvocation)

@@ -28,7 +28,7 @@ from kube.base.on_demand import cached_property
 
 
 class VersionConverter:
-    """Finds equivalent resources (other versions of the same objects) and converts between them."""
+    """Converts objects between equivalent resources, which are API versions that serve the same stored objects."""
 
     def __init__(self, registry: Registry, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
@@ -56,9 +56,7 @@ class VersionConverter:
     async def convert_request(
         self, ctx: AdmissionContext, attributes: AdmissionAttributes, resource: Resource
     ) -> "VersionedAdmissionRequest":
-        """Converts the request to the API version of the resource `resource`. Raises ApiError if a conversion
-        webhook fails.
-        """
+        """Converts the request to the API version of ``resource``. Raises ApiError if a conversion webhook fails."""
         new, old = ctx.object, ctx.old_object
         if request_body_resource(resource, attributes.subresource) is resource:
             new, old = (

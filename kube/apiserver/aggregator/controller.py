@@ -40,7 +40,9 @@ else:
 CHECK_SECONDS: Final = 10.0
 """The interval between checks of an extension server that is available."""
 SUBSTITUTE_PRIORITY: Final = 100
-"""The group priority of built-in substitutes for extension servers. It matches that of metrics-server."""
+"""The discovery priority of an API group, such as metrics.k8s.io, that is served by a built-in replacement
+for its extension server. metrics-server uses the same value.
+"""
 _BACKOFF: Final = Backoff(initial=0.05, cap=2.0)
 
 
@@ -147,8 +149,8 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._sync_extension_servers(remote)
-        # Built-in substitutes, such as metrics.k8s.io, get no APIService, so that the real extension server
-        # can install its own.
+        # Create no APIService for a built-in stand-in for an extension server (such as metrics.k8s.io), so
+        # that the real server can install its own APIService.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (

@@ -33,7 +33,9 @@ class ExtensionServer:
     def __init__(
         self, service: APIService, client: WebhookClient, identity: KeyPair, *, sends_uid: bool = True
     ) -> None:
-        """`identity` is the front-proxy client certificate, which makes the server trust the user headers."""
+        """`identity` is the front-proxy client certificate. The extension server trusts the X-Remote-User
+        header only from a client with this certificate.
+        """
         self.service = service
         spec, reference = service.spec, service.spec.service
         assert reference is not None

@@ -1,4 +1,6 @@
-"""Lets in-process components list and delete objects on extension servers. HTTP requests are proxied instead."""
+"""Lets in-process components list and delete objects on extension API servers. Requests from HTTP clients
+don't use this module; they are proxied to the extension server.
+"""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final

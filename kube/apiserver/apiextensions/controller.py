@@ -40,8 +40,8 @@ _CLEANUP_SECONDS: Final = 60.0
 class CrdController:
     """Serves the resources that CRDs define, and updates the CRDs' status.
 
-    ``storage`` holds the CRDs, and ``client`` calls this API server. ``serving`` returns the CrdInstaller,
-    and is not called until a CRD exists.
+    ``storage`` holds the CRDs, and ``client`` calls this API server. The ``serving`` argument is a function
+    that returns the CrdInstaller. It is not called until a CRD exists.
     """
 
     def __init__(
@@ -203,7 +203,9 @@ class CrdController:
             await self._client.update_status(replace(crd, status=status, metadata=meta))
 
     async def _delete_objects(self, crd: CustomResourceDefinition) -> CustomResourceDefinitionCondition:
-        """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises ApiError."""
+        """Deletes the CRD's custom objects and returns its new Terminating condition, which is true while
+        objects still wait for finalizers. Raises ApiError.
+        """
         store = self._serving().get_store(crd.metadata.name)
         if store is None:
             return (

@@ -127,8 +127,8 @@ class VersionConvertingStorage:
     async def _to_storage_version(self, obj: Any) -> Any:
         """Converts the object to the storage version and applies that version's defaults.
 
-        Reads from the store apply these defaults too, so the object in the watch cache must have them, even
-        in a status that was just cleared.
+        The watch cache keeps this object as it is, so it needs the same defaults that a read from the store
+        would add. That includes the defaults of a status that was just cleared.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]

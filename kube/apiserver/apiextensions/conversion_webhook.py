@@ -31,7 +31,7 @@ from kube.base.offload import offload
 WEBHOOK_TIMEOUT_SECONDS: Final = 30.0
 _TIMEOUT_QUERY: Final = "?timeout=30s"
 _ENCODE_COST: Final = 200
-"""The estimated CPU cost of encoding one object, charged to the event loop's work budget."""
+"""The estimated CPU cost of encoding one object. It counts toward the limit on work that may run on the event loop."""
 _BATCH_BYTES: Final = 256 * 1024
 """The maximum batch size, unless a single object is larger. This keeps responses within the body size limit."""
 _GROUP: Final = "apiextensions.k8s.io"

@@ -56,8 +56,8 @@ class CustomScaleRest(ScaleRest):
         )
 
     def validate(self, ctx: Context, scale: Scale) -> None:
-        """Checks only that the Scale sets replicas. The updated custom resource is validated separately,
-        against its own schema.
+        """Checks only that the Scale has a replica count. The custom resource that it updates is validated
+        separately, against the CRD's schema.
         """
         if scale.spec.replicas == _UNSET_REPLICAS:
             path = quote(_get_scale_paths(ctx).spec_replicas_path)

@@ -1,4 +1,5 @@
-"""Applies selectors after conversion, because a webhook may move the fields that a selector matches on.
+"""Filters custom resources by selector after converting them to the requested version, because a conversion
+webhook may move the selected fields.
 
 Source of the semantics: upstream decodes every object into the requested version before it evaluates
 selectors.

@@ -47,8 +47,8 @@ class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomResourceStrategy, ...]
-    """One strategy per served version. Empty if the conversion webhook's CA bundle is invalid, since all
-    requests then fail.
+    """One strategy per served version. Empty if the conversion webhook's CA bundle is invalid, because every
+    request for the resource then fails.
     """
     store: Store
     """The store of all objects, in the storage version."""
@@ -73,8 +73,8 @@ class _AlwaysFailingRestHandler:
 
 
 class CrdInstaller:
-    """Installs and removes custom resources. ``converters`` builds a CRD's webhook converter, and ``tasks``
-    owns the conversion tasks.
+    """Starts and stops serving the custom resources of CRDs. ``converters`` is a function that builds a CRD's
+    webhook converter. Background conversions run in ``tasks``.
     """
 
     def __init__(

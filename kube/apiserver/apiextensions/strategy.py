@@ -100,7 +100,7 @@ class CustomResourceStrategy(Strategy):
 
     @property
     def objects(self) -> CustomObjectHandler:
-        """The schema and codec of this strategy's version."""
+        """The schema and codec for custom resources in this strategy's API version."""
         objects = self.resource.objects
         assert isinstance(objects, CustomObjectHandler)
         return objects

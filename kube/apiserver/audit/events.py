@@ -237,7 +237,9 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except AuthorizationPendingError:  # the webhook's decision is no longer cached, so log without it
+        except (
+            AuthorizationPendingError
+        ):  # the authorization webhook's decision has left the cache, so omit it
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {

@@ -33,7 +33,7 @@ class LogFile:
     name = "log"
 
     def __init__(self, options: LogOptions, clock: Clock) -> None:
-        """Raises OSError."""
+        """Opens the log file. Raises OSError."""
         self._options = options
         self._clock = clock
         self._path = Path(options.path)

@@ -51,8 +51,8 @@ class PolicyRule(Struct, frozen=True, rename="camel"):
 
 
 class Policy(Struct, frozen=True, rename="camel"):
-    """A parsed audit policy (audit.k8s.io). Instead of building one, pass its file in the ``audit`` setting
-    of ``Cluster``.
+    """A parsed audit policy (audit.k8s.io). Don't construct it directly; pass the policy file in the
+    ``audit`` setting of ``Cluster``.
     """
 
     kind: str = ""

@@ -21,8 +21,8 @@ MAX_WAITING_BYTES: Final = 64 << 20
 """The maximum total size of queued events, which can contain whole objects."""
 MAX_BATCH: Final = 400
 _FLUSH_BYTES: Final = 4 << 20
-"""A batch is sent as soon as it reaches this many bytes. Waiting for a full batch of large events could
-overflow the queue.
+"""A batch is sent as soon as it reaches this many bytes, even if it has fewer than MAX_BATCH events.
+Otherwise large events could overflow the queue.
 """
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5

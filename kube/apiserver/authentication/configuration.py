@@ -73,7 +73,7 @@ class AnonymousAuthConfig(_ConfigSection, frozen=True):
 
 ALLOW_ANONYMOUS: Final = AnonymousAuthConfig(enabled=True)
 NO_ONE: Final = AnonymousAuthConfig(enabled=False)
-"""``NO_ONE`` corresponds to ``--anonymous-auth=false``."""
+"""Rejects anonymous requests, like ``--anonymous-auth=false``."""
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):

@@ -52,7 +52,9 @@ def sign_legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> 
 
 
 class LegacyTokenAuthenticator:
-    """Authenticates Secret-based service account tokens. ``note_use`` labels a Secret with the date of its last use."""
+    """Authenticates Secret-based service account tokens. The ``note_use`` callback labels a token's Secret
+    with the date on which the token was last used.
+    """
 
     def __init__(
         self,

@@ -82,7 +82,7 @@ class ProviderKeys:
         self._lock = asyncio.Lock()
 
     async def verify(self, token: jwt.ParsedJwt) -> None:
-        """Raises InvalidCredentialsError."""
+        """Verifies the token's signature, fetching the issuer's keys if necessary. Raises InvalidCredentialsError."""
         if self._has_valid_signature(token):
             return
         async with self._lock:
@@ -214,7 +214,9 @@ class OidcAuthenticator:
         return keys
 
     async def _fetch_url(self, url: str, token: str = "") -> bytes:
-        """Raises OutgoingRequestError."""
+        """Returns the body of a GET response. Raises OutgoingRequestError if the request fails or the status
+        is not 200.
+        """
         headers = (("Authorization", f"Bearer {token}"),) if token else ()
         target = Target(url=url, trust=self._trust, headers=headers, is_guarded=False)
         response = await self._client().request(target, "GET", seconds=_REQUEST_TIMEOUT_SECONDS)

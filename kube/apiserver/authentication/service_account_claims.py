@@ -38,8 +38,8 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """The node that the token is bound to, or the node of its pod. Only a token that is bound directly to the
-    node expires with it.
+    """The node that the token is bound to, or on which the token's pod runs. Deleting the node invalidates
+    the token only in the first case.
     """
     validatingwebhookconfiguration: Reference | None = None
     mutatingwebhookconfiguration: Reference | None = None

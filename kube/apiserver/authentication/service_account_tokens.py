@@ -99,7 +99,7 @@ class ServiceAccountAuthenticator:
         *,
         features: EnabledFeatureGates = LATEST,
     ) -> None:
-        """``name`` is the `iss` claim to accept. It defaults to the name of ``issuer``."""
+        """Accepts tokens whose `iss` claim is ``name``, or by default the issuer's own name."""
         self._claims = ClaimsVerifier(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
         self._accepts_webhook_tokens = "APIServerWebhookAuthenticationToken" in features

@@ -21,7 +21,7 @@ class TokenFile(NamedTuple):
 
 
 def parse_token_file(data: bytes, source: str) -> TokenFile:
-    """Raises ConfigFileError."""
+    """Parses a static token file in CSV format. Raises ConfigFileError."""
     users, warnings = dict[str, UserInfo](), list[str]()
     for line, row in _read_csv_rows(decode_config_text(data, source, warnings), source):
         if len(row) < len(_COLUMNS):

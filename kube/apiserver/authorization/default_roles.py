@@ -45,8 +45,8 @@ def default_rbac_objects(
 ) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
-    Set ``has_gangs`` if PodGroups are served. With ``aggregated=False``, the admin, edit and view roles have
-    no rules.
+    Set ``has_gangs`` if the cluster serves the PodGroup API. With ``aggregated=False``, the aggregated roles
+    (admin, edit and view) are returned without rules.
     """
     objects = _build_default_rbac_objects(has_gangs)
     if "KubeletFineGrainedAuthz" not in features:
@@ -184,7 +184,9 @@ def _build_metadata(name: str, namespace: str = "") -> ObjectMeta:
 
 
 def _build_subject(kind: str, name: str) -> Subject:
-    """`kind` is "User" or "Group". Any other value is the namespace of a service account called `name`."""
+    """Builds an RBAC subject. If `kind` is neither "User" nor "Group", the subject is a ServiceAccount and
+    `kind` is its namespace.
+    """
     if kind in ("User", "Group"):
         return Subject(api_group=GROUP, kind=kind, name=name)
     return Subject(kind="ServiceAccount", name=name, namespace=kind)

@@ -30,7 +30,9 @@ class PolicyWatcher:
         self._watches: dict[str, WatchHandle] = {}
 
     async def start(self) -> None:
-        """Returns once the policy has synced with the store. May be retried if it raises ApiError."""
+        """Starts watching the RBAC objects, and returns once they are loaded. Can be called again after it
+        raises ApiError.
+        """
         for resource in self._resources:
             if resource.plural not in self._watches:
                 await self._start_rbac_resource_watch(resource)

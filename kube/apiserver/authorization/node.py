@@ -270,7 +270,7 @@ def _authorize_by_static_rules(
     return ALLOWED if any(rule_allows(rule, wanted) for rule in NODE_RULES) else NO_OPINION
 
 
-# -- objects that have the node's name (the NodeRestriction admission plugin checks their content)
+# -- objects named after the node (the NodeRestriction admission plugin checks their content)
 
 
 def _authorize_lease(node: str, attributes: Attributes) -> AuthorizationVerdict:

@@ -38,7 +38,9 @@ class AuthorizationOptions(Struct, frozen=True, kw_only=True):
     webhooks: tuple[WebhookAuthorization, ...] = ()
     """The settings for each ``Webhook`` entry of ``modes``, in the same order."""
     changes: "Callable[[], AuthorizationOptions | None] | None" = None
-    """Returns the reloaded options if their file has changed. Raises ConfigurationError or OSError."""
+    """A callback that returns new options if the configuration file has changed, and otherwise None. It
+    raises ConfigurationError or OSError.
+    """
 
     def __post_init__(self) -> None:
         require_non_async_function("changes", self.changes)

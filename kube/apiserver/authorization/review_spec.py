@@ -17,13 +17,13 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Maps label selector operators to their names in a SubjectAccessReview. Other operators can safely be
-dropped, because the webhook then has to approve a broader request.
+"""Maps label selector operators to their names in a SubjectAccessReview. Requirements with other operators
+are left out of the review. That is safe, because the webhook must then approve access to more objects.
 """
 
 
 def build_access_review_for_cel(attributes: Attributes) -> dict[str, Any]:
-    """Returns the spec as CEL expressions see it, including empty string fields."""
+    """Returns the SubjectAccessReview spec for CEL expressions. Fields are included even if they are empty strings."""
     user = attributes.user
     spec: dict[str, Any] = {
         "user": user.username,

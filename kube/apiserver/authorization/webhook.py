@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 _SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum seconds to cache a webhook response. It can't be zero, because the cache is how a response
-reaches the waiting request.
+"""The minimum seconds to cache a webhook response. It can't be zero, because the request that waits for the
+response reads it from the cache.
 """
 
 

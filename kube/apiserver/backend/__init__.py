@@ -1,5 +1,6 @@
-"""Executes API verbs (authorization, admission, registry) for both HTTP requests and in-process components.
+"""Executes API requests from both HTTP clients and in-process components: it authorizes them, runs admission
+and calls the registry. This package is independent of HTTP.
 
-Callers use ``interface``, which ``verbs`` implements. ``writes`` contains the steps of a write. This package
-is independent of HTTP.
+Callers use the ``interface`` module, which the ``verbs`` module implements. The ``writes`` module contains
+the steps of a write.
 """

@@ -19,7 +19,7 @@ from kube.base.offload import offload
 T = TypeVar("T")
 
 Key = tuple[str, str, bytes]
-"""(target API version, source API version, encoded object)."""
+"""The cache key of a conversion: (target API version, source API version, encoded object)."""
 
 
 class _ConversionNeededError(Exception):
@@ -29,7 +29,9 @@ class _ConversionNeededError(Exception):
 
 
 class WebhookConversions:
-    """Performs webhook conversions for one kind on behalf of synchronous code."""
+    """Lets synchronous code use a kind's conversion webhook. The code is aborted when it needs a conversion,
+    and is rerun once the result is cached.
+    """
 
     def __init__(self, registry: Registry, kind: str) -> None:
         self._registry = registry
@@ -47,7 +49,9 @@ class WebhookConversions:
         return found
 
     async def run_retrying_after_conversions(self, ctx: Context, work: Callable[[], T]) -> T:
-        """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook fails."""
+        """Calls `work`. Whenever `work` needs a conversion that is not cached, calls the conversion webhook
+        and runs `work` again. Raises ApiError if the webhook fails.
+        """
         added: list[Key] = []
         try:
             while True:

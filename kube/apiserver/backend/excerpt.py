@@ -38,6 +38,8 @@ def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgs
 
 
 def copy_patched_fields_into_object(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
-    """Returns ``old`` with the fields named in the patch replaced by their patched values from ``part``."""
+    """Returns ``old`` with the fields that the patch names copied from ``part``, which is a partial object
+    that has already been patched.
+    """
     metadata = copy_fields_from(old.metadata, part.metadata, patch.get("metadata", ()))
     return msgspec.structs.replace(objects.copy_fields_from(old, part, patch), metadata=metadata)

@@ -99,7 +99,9 @@ class ManagedFieldsTracker:
         *,
         features: EnabledFeatureGates = LATEST,
     ) -> None:
-        """``body`` describes the kind in the request body, which is either the resource's own kind or Scale."""
+        """``body`` describes the type of the request body: the resource's own kind, or Scale for the scale
+        subresource.
+        """
         self._kind = body.kind
         self._version = body.api_version
         self._objects = body.objects
@@ -175,7 +177,8 @@ class ManagedFieldsTracker:
     def record_update(
         self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()
     ) -> Any:
-        """Returns ``new`` with updated managed fields. Unlike ``record_create``, it works for any write.
+        """Returns ``new`` with its managedFields updated for this write. It also handles creates, for which
+        ``old`` is None.
 
         ``given`` holds the paths of lists that the client explicitly sent as empty.
         """
@@ -198,8 +201,8 @@ class ManagedFieldsTracker:
     def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the managedFields entries after ``left`` is updated to ``right``, using a cache. Don't use
-        this if the request itself sets managedFields.
+        """Returns the managedFields entries after an update from the object ``left`` to the object ``right``.
+        Results are cached, so don't use this for a request that sets managedFields itself.
         """
         changed = self._objects.replaced_fields_finder(left, right)
         entries = (
@@ -300,7 +303,7 @@ class ManagedFieldsTracker:
         return self._objects.to_json_tree(self._objects.zero)
 
     def _validate_apply_config(self, config: JsonTree) -> None:
-        """Raises ApiError (400, 500)."""
+        """Validates the body of a server-side apply request. Raises ApiError (400, 500)."""
         given, kind = _get_string_field(config, "apiVersion"), _get_string_field(config, "kind")
         if (given, kind) != (self._version, self._kind):
             raise bad_request(f"invalid object type: {_format_gvk(given, kind)}")
@@ -319,7 +322,9 @@ class ManagedFieldsTracker:
 
 
 def _get_apply_config_metadata(config: JsonTree) -> JsonTree:
-    """Returns the unvalidated configuration's metadata, or an empty dict if it is not a JSON object."""
+    """Returns the ``metadata`` of a server-side apply body, or an empty dict if ``metadata`` is missing or
+    not a JSON object.
+    """
     found = config.get("metadata")
     return found if isinstance(found, dict) else {}
 

@@ -53,7 +53,8 @@ class Patcher:
     """Applies the patch of one request. After a write conflict, ``apply`` is called again with the latest
     object.
 
-    Call both the constructor and ``apply`` through ``offload``.
+    The constructor and ``apply`` can be slow, so run both with ``offload``, which moves slow calls to a
+    thread.
     """
 
     def __init__(
@@ -80,7 +81,7 @@ class Patcher:
         self._problems = tuple(f"{prefix}{problem}" for problem in problems)
 
     def _apply_to_tree(self, document: JsonTree) -> JsonTree:
-        """Raises PatchError."""
+        """Applies the patch to a decoded JSON document. Raises PatchError."""
         if self._type == JSON_PATCH:
             return json_patch.apply_json_patch(document, self._patch)
         if self._type == MERGE_PATCH:
@@ -132,8 +133,8 @@ class Patcher:
     def _restore_type_meta(self, obj: Any, data: bytes) -> Any:
         """Returns the patched object with its original kind and apiVersion.
 
-        A strategic merge patch's changes to these two fields are ignored. For other patch types, such a
-        change raises ApiError.
+        If the patch changed either field, raises ApiError. For a strategic merge patch on a built-in kind,
+        the change is ignored instead.
         """
         own = self._objects.zero
         if obj.kind == own.kind and obj.api_version == own.api_version:

@@ -10,8 +10,8 @@ STORE_FAILURES = (StoreError, CorruptObjectError, CorruptListError)
 
 
 def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
-    """Converts one of ``STORE_FAILURES`` to an ApiError, with a retry delay if the request certainly had no
-    effect.
+    """Converts a store failure (see ``STORE_FAILURES``) to an ApiError. If the request certainly had no
+    effect, the error tells the client when to retry.
 
     Corruption of the requested object itself is handled elsewhere.
     """

@@ -44,8 +44,8 @@ class ServedResourceContext:
     """Everything needed to serve one resource or subresource: its REST handler, field manager and version
     conversion.
 
-    The attribute ``body`` describes the kind in request and response bodies. ``objects`` encodes and decodes
-    that kind.
+    - ``body``: describes the kind that request and response bodies contain.
+    - ``objects``: encodes and decodes those bodies.
     """
 
     def __init__(
@@ -132,8 +132,8 @@ class ServedResourceContext:
     def set_defaults_and_managed_fields(
         self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True
     ) -> Awaitable[Any]:
-        """Returns ``new`` in the storage version, with defaults and managed fields. ``old`` is the object it
-        replaces, or None.
+        """Applies defaults to ``new``, updates its managedFields, and returns it in the storage version.
+        ``old`` is the object being replaced, or None.
         """
         fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
@@ -202,8 +202,8 @@ class ServedResourceContext:
             if self.objects.is_converted_by_webhook
             else offload(apply)
         )
-        # The previous attempt was too large to store, so keep only the managedFields entries of Apply
-        # operations.
+        # ``has_managers`` is false when retrying a write that was too large to store. Shrink the object by
+        # keeping only the managedFields entries of Apply operations.
         if not has_managers:
             ctx.warn(_TOO_LARGE_WARNING)
             new = with_managed_fields(
@@ -229,7 +229,9 @@ class ServedResourceContext:
         return replace(result, object=entry.object, entry=entry)
 
     def object_in_served_version(self, entry: StoredObjectVersion) -> StoredObjectVersion:
-        """Returns the entry in the served version. The conversion is cached and shared."""
+        """Returns the stored object converted to the API version that the client requested. The result is
+        cached and shared.
+        """
         return (
             entry
             if self.is_stored_version
@@ -241,7 +243,9 @@ class ServedResourceContext:
         return StoredObjectVersion(entry.key, entry.revision, obj, cause=entry.cause)
 
     def event_in_served_version(self, event: StoredEvent) -> StoredEvent:
-        """Returns the event in the served version. The conversion is cached and shared."""
+        """Returns the watch event converted to the API version being served. The result is cached, so that
+        all watches share it.
+        """
         return (
             event if self.is_stored_version else event.get_or_compute(self.resource.gvr, self._convert_event)
         )

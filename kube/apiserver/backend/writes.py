@@ -65,7 +65,8 @@ class WriteHandler:
                     raise
                 new = with_managed_fields(new, ())  # as upstream, retry without managed fields
             finally:
-                # Roll back the side effects of a failed write. A successful write leaves ``undo`` empty.
+                # Roll back the side effects of a failed write. After a successful write, the ``undo`` list is
+                # already empty.
                 while undo:
                     await undo.pop()()
 

@@ -68,14 +68,14 @@ _RESTORED_OBJECTS: Final = (
 _FLOW_CONTROL_FIELD_MANAGER: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
 _IMMUTABLE_FIELDS: Final = ("role_ref", "address_type")
-"""Immutable fields. To change them, the object is deleted and recreated."""
+"""The fields that an update can't change. If one of them differs, the object is deleted and recreated."""
 
 Merge = Callable[[Any, Any], Any]
 """Merges the wanted object into the existing object. Returns None if no update is needed."""
 
 
 Add = Callable[..., Awaitable[object]]
-"""Stores a new object, accepting the same options as `create`. Raises ApiError."""
+"""A function that stores a new object. It takes the same options as `TypedClient.create`, and raises ApiError."""
 
 
 class WatchChangeNotifier(asyncio.Event):
@@ -102,7 +102,7 @@ class DefaultObjectBootstrapper:
         self._add = add or client.create
 
     async def ensure_namespaces(self) -> None:
-        """Raises ApiError."""
+        """Creates the initial namespaces if they are missing. Raises ApiError."""
         await self._ensure_objects(
             [Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _merge_by_keeping_existing
         )
@@ -253,8 +253,8 @@ class DefaultObjectBootstrapper:
             except ApiError as error:
                 refused, before = error, existing
                 existing = await self._get_existing_object(wanted)
-                # Also retry if another writer has just created the object, which for a Service shows up as
-                # "IP already allocated".
+                # Also retry if another writer has just created the object. For a Service, that race fails
+                # with "IP already allocated" instead of AlreadyExists.
                 is_new = before is None and existing is not None
                 if not (is_new or is_conflict(error) or is_already_exists(error) or is_not_found(error)):
                     raise
@@ -296,14 +296,16 @@ def _merge_by_keeping_existing(_existing: Any, _wanted: Any) -> None:
 
 
 def _merge_token_tracking_date(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
-    """A merge function that only replaces the stored date if it is invalid."""
+    """Returns the ConfigMap with the date from ``wanted``, or None if it already has a valid date."""
     if parse_date(existing.data.get(TRACKING_SINCE_KEY, "")) is not None:
         return None
     return replace(existing, data={**existing.data, **wanted.data})
 
 
 def _merge_authentication_config(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
-    """A merge function that preserves CA certificates added by other writers."""
+    """Merges ``wanted`` into the existing ConfigMap, keeping CA certificates that other writers added.
+    Returns None if nothing changes.
+    """
     data = dict(existing.data)
     for name, value in wanted.data.items():
         held = data.get(name, "")

@@ -109,7 +109,7 @@ class IPAddressRepairController:
 
     async def start_or_retry_in_background(self) -> None:
         """Like ``start``, but retries in the background instead of raising if stored objects cannot be read."""
-        if isinstance(self._ips, LegacyIPAllocator):  # it uses no IPAddress objects
+        if isinstance(self._ips, LegacyIPAllocator):  # the legacy allocator uses no IPAddress objects
             return
         try:
             await self.start()
@@ -152,8 +152,8 @@ class IPAddressRepairController:
             if is_managed_by_allocator(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
-                # Skip the grace period when the only API server is starting, because no request can be
-                # creating the Service.
+                # An IPAddress without a Service normally gets a grace period, because a request may still be
+                # creating the Service. No such request can exist while the only API server is starting.
                 is_left_over = self._is_alone and not self._was_complete
                 self._orphaned_since[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._delete_leaked_addresses()
@@ -218,8 +218,9 @@ class IPAddressRepairController:
     def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Start the worker with empty context variables. Otherwise it could inherit the leader election
-            # Lease of the current request's sender, and its writes would fail once that Lease is lost.
+            # Start the worker with empty context variables. Otherwise, if a leader-elected component made the
+            # current request, the worker's writes would be tied to that component's Lease and fail once it is
+            # lost.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:
@@ -253,7 +254,7 @@ class IPAddressRepairController:
         while self._due:
             keys = tuple(islice(self._due, _REPAIR_BATCH_SIZE))
             for key in keys:
-                del self._due[key]  # remove first, so that a concurrent change requeues it
+                del self._due[key]  # dequeue before the repair, so that a change during it requeues the key
             try:
                 await asyncio.gather(*(self._repair_service(*key, warns=warns) for key in keys))
             except BaseException:

@@ -60,7 +60,9 @@ class SystemObjectReconciler:
         await self._bootstrap.ensure_kubernetes_service(self._service_ip, self._address.port)
 
     async def set_advertised_address(self, address: ApiServerAddress) -> None:
-        """Changes the address that this server advertises in later writes. Raises StoreError."""
+        """Changes the address that this server publishes for the `kubernetes` Service. The Service and its
+        endpoints keep the old address until they are next written. Raises StoreError.
+        """
         self._address = address
         if self._leases is not None:
             await self._leases.change_address(address)
@@ -120,7 +122,9 @@ class SystemObjectReconciler:
             attempt += 1
 
     async def _run_and_log_errors(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Runs `work` and logs each distinct error once. The next period or change triggers a retry."""
+        """Runs `work` and logs its error, unless the previous run failed with the same error. The calling
+        loop retries the work later.
+        """
         try:
             await work()
             self._errors.pop(work, None)

@@ -1,7 +1,7 @@
 """A registry of the control planes that share a store.
 
-Simulated nodes are numbered, and the registry records which control plane runs which numbers. A restarted
-control plane, recognized by its host and listen address, gets its old numbers back.
+Each simulated node has a number, and the registry records which control plane runs it. A control plane that
+restarts with the same host and listen address gets its old nodes back.
 """
 
 import math
@@ -25,16 +25,18 @@ LIVENESS_KEY_PREFIX: Final = b"/kube-actors/alive/"
 its identity.
 """
 IN_STORE_PROCESS: Final = "store"
-"""Used instead of a host and address to identify the control plane that runs in the store's own process."""
+"""A control plane is normally identified by its host and address. One that runs in the same process as the
+store uses this string instead.
+"""
 _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
-    """A registered control plane.
+    """The record with which a control plane registers itself.
 
-    - ``process``: identifies its OS process.
+    - ``process``: identifies the control plane's OS process.
     - ``predecessors``: the identities of the control planes that it replaced, newest first.
-    - ``nodes``: the numbers of its simulated nodes, as inclusive ranges.
+    - ``nodes``: the indexes of its simulated nodes, as inclusive (first, last) ranges.
     """
 
     identity: str
@@ -72,11 +74,12 @@ def add_control_plane(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlaneRegistration, ...]:
-    """Returns the control planes with ``before`` replaced by ``new``. Stopped control planes without Nodes
-    are dropped.
+    """Returns the list of control planes with ``new`` added. ``before`` is the same control plane's
+    registration from before a restart, if any, and is removed. Stopped control planes without Nodes are also
+    removed.
 
-    ``alive`` holds the identities of the running control planes, and ``existing`` the numbers of the existing
-    Nodes.
+    ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers assigned to
+    the existing Nodes.
     """
     others = []
     for each in table:
@@ -96,7 +99,9 @@ def add_control_plane(
 
 
 class ControlPlaneRegistry:
-    """Maintains the list of control planes in the store. ``session`` is None if no other process can use the store."""
+    """Maintains the list of control planes in the store. ``session`` holds the store lease that shows that
+    this process is alive. It is None if no other process can use the store.
+    """
 
     def __init__(self, store: Store, session: KeepAliveLeaseSession | None, clock: Clock) -> None:
         self._store = store
@@ -106,8 +111,11 @@ class ControlPlaneRegistry:
     async def register(
         self, new: ControlPlaneRegistration, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
     ) -> ControlPlaneRegistration:
-        """Registers a control plane and assigns it at least ``wanted`` node numbers. ``existing`` returns the
-        numbers of the existing Nodes. Raises StoreError and any error from ``existing``.
+        """Registers a control plane and reserves at least ``wanted`` numbers for its simulated nodes (the N
+        in ``node-N``).
+
+        ``existing()`` returns the numbers of the existing Nodes. Raises StoreError and any error from
+        ``existing``.
         """
         if self._session is not None:
             await self._session.put_key(LIVENESS_KEY_PREFIX + new.identity.encode(), b"")
@@ -115,8 +123,8 @@ class ControlPlaneRegistry:
             found = await self._store.range(CONTROL_PLANES_KEY)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # A store without a control plane list is new or comes from an earlier release. Treat all node
-            # numbers as free, so that this control plane takes over any existing Nodes.
+            # If no control plane has ever registered, the store is new or comes from an earlier release.
+            # Ignore the existing Nodes in that case, so that this control plane can take them over.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes

@@ -29,8 +29,8 @@ from kube.store.kv import (
 
 
 class FencedStore:
-    """Implements ``kube.store.kv.Store``. It fences `optimistic_put` and `optimistic_delete`, which all API
-    object writes use.
+    """A ``kube.store.kv.Store`` wrapper that rejects writes from a component that has lost its leader
+    election Lease. It checks `optimistic_put` and `optimistic_delete`, which all writes of API objects use.
     """
 
     def __init__(self, store: Store) -> None:

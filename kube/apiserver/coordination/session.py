@@ -73,7 +73,10 @@ class KeepAliveLeaseSession:
             self._log.info("session could not be renewed", error=str(error))
 
     async def _recreate_lease(self) -> None:
-        """Replace a lease that expired while the process or the store was stopped. Raises StoreError."""
+        """Replaces an expired lease and writes the session's keys again. Raises StoreError.
+
+        The lease can expire while this process or the store is stopped.
+        """
         self._lease = (await self._store.grant(self.ttl)).id
         for key, value in self._keys.items():
             await self._store.put(key, value, self._lease)

@@ -48,8 +48,8 @@ _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _MAX_SPLITTABLE_KEY_LENGTH: Final = 100
-"""A field is not split into batches if its name is longer than this, because YAML has a different syntax for
-long keys.
+"""Large fields are converted to YAML in batches, unless their name is longer than this. YAML writes long keys
+in a different syntax.
 """
 _YAML_BATCH_BYTES: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
@@ -281,8 +281,9 @@ def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
 def _encode_protobuf_list(
     head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
-    """Yields a protobuf list in chunks. The output starts with the total size, so the chunks are empty until
-    all items have been encoded.
+    """Yields a protobuf list in chunks. The list begins with its total size, so no bytes can be sent until
+    all items are encoded. The first chunks are therefore functions that encode a batch of items and return
+    b"".
     """
     made: dict[int, bytes] = {}
 
@@ -353,8 +354,8 @@ def _encode_json_list(
 def _encode_list_from_stored_json(
     head: bytes, entries: Sequence[StoredObjectVersion], start: int
 ) -> Iterator[bytes]:
-    """Yields a non-empty JSON list directly from the stored bytes, which avoids a copy of each object. The
-    first `start` bytes of each object, its kind and apiVersion, are skipped.
+    """Yields a non-empty JSON list in chunks, directly from the stored bytes, to avoid copying each object.
+    The first `start` bytes of each object are skipped, because they hold its kind and apiVersion.
     """
     parts: list[bytes | memoryview] = []
     before, size = head[:-2] + b"{", 0
@@ -393,7 +394,9 @@ def _encode_pretty_list(
 def _encode_yaml_list(
     head: bytes, entries: Sequence[StoredObjectVersion], item: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
-    """Yields a list as one YAML document. Keys are sorted, so the items appear between the other fields."""
+    """Yields a list response as one YAML document, in chunks. The top-level keys are sorted, so some fields
+    come before the items and some after them.
+    """
     outer = msgspec.json.decode(head)
     array = "rows" if "rows" in outer else "items"
     before = {key: value for key, value in outer.items() if key < array}

@@ -89,14 +89,14 @@ _NO_CREDENTIAL_HINT: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""Tells a user how to get credentials. This goes in the error's details, because the error's message must
-match upstream's exactly.
+"""A hint on how to get credentials. It goes in the error's details rather than its message, which must match
+upstream's exactly.
 """
 
 
 class ExtensionServer(Protocol):
     async def forward(self, request: HttpRequest, user: UserInfo) -> HandlerResponse:
-        """Raises ApiError."""
+        """Proxies a client's request to the extension server. Raises ApiError."""
         ...
 
 
@@ -123,7 +123,7 @@ class RequestState(Struct, frozen=True):
 
 
 Inner = Callable[[RequestState], Awaitable[HandlerResponse]]
-"""The rest of the chain."""
+"""The remaining filters and the final handler. A filter calls this to pass the request on."""
 Filter = Callable[[Inner, RequestState], Awaitable[HandlerResponse]]
 
 

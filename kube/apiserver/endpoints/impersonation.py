@@ -106,10 +106,10 @@ _CACHE_SIZE: Final = 10_000
 
 
 class Impersonator:
-    """Authorizes impersonation by trying each mode (constrained or legacy) in turn, starting with the one
-    that last succeeded for the caller.
+    """Authorizes impersonation requests. It tries each impersonation mode (constrained or legacy) until one
+    allows the request, beginning with the mode that last worked for this user.
 
-    If all modes deny the request, the caller gets the first error.
+    If all modes deny the request, the first mode's error is raised.
     """
 
     def __init__(self, authorizer: Authorizer, features: EnabledFeatureGates = LATEST) -> None:
@@ -118,9 +118,11 @@ class Impersonator:
         self._last: LruCache[str, _ImpersonationMode] = LruCache(_CACHE_SIZE)
 
     async def impersonate(self, headers: CIMultiDict[str], request: Attributes) -> ImpersonationResult | None:
-        """Returns the impersonated user, or None if the headers are empty. ``request.user`` is the caller.
+        """Returns the impersonated user, or None if the impersonation headers are missing or empty.
+        ``request.user`` is the caller.
 
-        Raises ApiError 403 if not allowed, or 400 if the headers have no username.
+        Raises ApiError 403 if the caller may not impersonate that user, or 400 if the headers have no
+        username.
         """
         wanted = UserInfo(
             username=headers.get(_USER, ""),

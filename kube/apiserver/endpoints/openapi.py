@@ -1,4 +1,5 @@
-"""The OpenAPI documents over HTTP: `/openapi/v2` in JSON or protobuf, and `/openapi/v3` with its documents.
+"""Serves the OpenAPI documents over HTTP: `/openapi/v2` in JSON or protobuf, and `/openapi/v3` and the paths
+below it.
 
 The documents come from `kube.api.openapi`. Source of the semantics: KEP-2896 and k8s.io/kube-openapi's
 handlers.
@@ -31,7 +32,9 @@ class ExtensionOpenAPISource(Protocol):
         """Maps each path in the v3 index to the URL of the extension server's document."""
 
     async def fetch_v3(self, path: str, target: str) -> HttpResponse:
-        """Returns the v3 document for this index path. ``target`` is the request URL."""
+        """Returns an extension server's OpenAPI v3 document. ``path`` is its key in ``v3_urls``, and
+        ``target`` is the request URL.
+        """
 
     async def fetch_v2(self) -> Sequence[ExtensionServerDocument]:
         """Returns the v2 documents of all extension servers that provide one."""

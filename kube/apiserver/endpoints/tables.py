@@ -99,7 +99,8 @@ async def sort_for_table(printer: TablePrinter, result: ListResult) -> ListResul
     if order is None:
         return result
     entries, keys = result.entries, []
-    async for batch in iter_batches_with_checkpoints(entries, cost=5):  # entries may need to be decoded
+    # yield to the event loop, as decoding entries can be slow
+    async for batch in iter_batches_with_checkpoints(entries, cost=5):
         keys += [order(entry.object) for entry in batch]
     positions = sorted(range(len(entries)), key=keys.__getitem__)
     return replace(result, entries=[entries[at] for at in positions])

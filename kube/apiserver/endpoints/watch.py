@@ -168,7 +168,9 @@ class WatchFrameEncoder:
         return self._compress_if_needed(self._wrap(self._line("ERROR", encode(error.to_status()))))
 
     def _compress_if_needed(self, frames: bytes) -> bytes:
-        """Compresses and chunks the frames of one write if the stream is gzipped."""
+        """For a gzipped stream, compresses the encoded events and wraps them in an HTTP chunk. Otherwise
+        returns them unchanged.
+        """
         return encode_chunk(compress_as_gzip_member(frames)) if self._gzipped else frames
 
     def _encode_table_frame(self, event: StoredEvent) -> bytes:
@@ -192,16 +194,18 @@ class WatchFlusher:
     def __init__(self, *, watches_first: bool = False) -> None:
         self._watches_first = watches_first
         self._due: deque[WatchStream] = deque()
-        """The streams still to be flushed in the current round."""
+        """The watch streams that are still to be flushed. Streams are flushed in rounds, and these are in the
+        current one.
+        """
         self._next: list[WatchStream] = []
-        """The streams to flush in the next round."""
+        """The watch streams whose pending events will be written in the next round of flushing."""
         self._scheduled = False
         self._spent = 0.0
         self._last: dict[str, _EncodedEventBatch] = {}
         """The last encoded event batch of each format, kept so that other streams can reuse it."""
 
     def schedule(self, stream: "WatchStream") -> None:
-        """Queues the stream for the next flush round."""
+        """Schedules writing the stream's pending events to its client."""
         self._next.append(stream)
         if not self._scheduled:
             self._scheduled = True
@@ -220,7 +224,8 @@ class WatchFlusher:
         if streams := dict.fromkeys((*self._due, *self._next)):
             for stream in streams:
                 stream.flush()
-            await asyncio.sleep(0)  # let uvloop send the events now, or the response could overtake them
+            # let uvloop send the events now, so that they precede the response to the current request
+            await asyncio.sleep(0)
 
     def _start_flushing_queued_streams(self) -> None:
         self._due.extend(self._next)
@@ -253,8 +258,8 @@ class WatchFlusher:
             self._scheduled = False
 
     def get_or_encode_batch(self, frames: WatchFrameEncoder, events: list[StoredEvent]) -> _EncodedEventBatch:
-        """Returns the encoded batch that a stream should write next. If the previous stream had the same
-        format and events, its batch is reused.
+        """Encodes the next batch of ``events`` for a watch stream. The result is reused if the next stream
+        needs the same events in the same format.
         """
         key = frames.shared
         if key is None:
@@ -293,7 +298,9 @@ class WatchStream:
         return len(self._pending)
 
     def on_watch_started(self, handle: WatchHandle) -> None:
-        """Called once the initial state has been delivered. Only later events count toward the queue limit."""
+        """Called once the watch's initial events have been queued. Only later events count toward the limit
+        on queued events.
+        """
         self._live = True
         self._initial = len(self._pending)
         if not self._ended:

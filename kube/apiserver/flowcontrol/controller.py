@@ -3,8 +3,9 @@
 
 The configuration is read from the server's watch caches and reloaded when they change.
 
-Seats alone cannot limit CPU load, because GETs never yield and so never run concurrently. Each priority level
-therefore also has a work limit per event loop iteration. Requests over that limit are queued.
+A GET runs to completion without yielding to the event loop, so a concurrency limit alone can't limit CPU
+load. Each priority level therefore also has a work limit per event loop iteration. Requests over that limit
+are queued.
 """
 
 import asyncio
@@ -42,11 +43,11 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A priority level is overloaded after this many seconds of continuous queuing. Only CPU time counts, not
-time spent waiting for a webhook.
+"""A priority level counts as overloaded once requests have been queuing continuously for this many seconds.
+This is measured in process CPU time, so that waiting for a webhook does not count.
 """
 _OVERLOAD_RESET_SECONDS: Final = 1.0
-"""A burst or overload ends when no request has been queued for this long."""
+"""A priority level's burst or overload is over once none of its requests has been queued for this long."""
 _FIELD_MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
 _MAX_FLOWS: Final = 1024
 """The size of the cache that remembers which flow (FlowSchema and distinguisher) a request belongs to."""
@@ -136,8 +137,8 @@ class FlowController:
             self._tasks.start(self._write_conditions(changed), name="flow schema conditions")
 
     async def _write_conditions(self, schemas: Sequence[FlowSchema]) -> None:
-        """Writes the status of these FlowSchemas. A conflict needs no retry, because the conflicting change
-        triggers a reload.
+        """Writes the status of these FlowSchemas. A write conflict is not retried, because the other client's
+        change makes this controller process the FlowSchemas again.
         """
         for schema in schemas:
             try:
@@ -163,8 +164,10 @@ class FlowController:
         return waiter
 
     def count_chunks_toward_work_limit(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """Yields the chunks of a long response, and counts each toward the priority level's work limit. Seats
-        are not used for this, because a stalled client would hold its seat forever.
+        """Yields the chunks of a long response, and counts each toward the priority level's work limit.
+
+        Sending chunks takes no API Priority and Fairness seat, because a stalled client would hold that seat
+        forever.
         """
         for piece in pieces:
             if not flow.level.exempt:
@@ -224,7 +227,7 @@ class FlowController:
 
 
 def _queue_timeout(level: PriorityLevel, now: float) -> float:
-    """Records that a request is being queued at this level, and returns its wait timeout in seconds."""
+    """Records that a request is being queued at this priority level, and returns how many seconds it may wait."""
     used = time.process_time()
     if now - level.last_wait > _OVERLOAD_RESET_SECONDS:
         level.crowded_since = used

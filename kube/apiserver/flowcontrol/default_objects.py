@@ -11,7 +11,7 @@ from kube.api.types import flowcontrol_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 _AUTO_UPDATE: Final = "apf.kubernetes.io/autoupdate-spec"
-"""Objects with this annotation are updated to the defaults of newer releases."""
+"""The annotation that lets a newer release reset a FlowSchema or PriorityLevelConfiguration to its defaults."""
 
 _MANDATORY: Final = ("exempt", "catch-all")
 

@@ -20,8 +20,8 @@ class _RequestQueue:
     def __init__(self, service: float) -> None:
         self.requests: deque[QueuedRequest] = deque()
         self.service = service
-        """The total run time of this queue's requests, in seconds. For fairness, a new queue starts at the
-        total of the last served queue instead of at zero.
+        """The seconds that this queue's requests have run in total. A new queue inherits the value of the
+        most recently served queue, because starting at zero would give it an unfair advantage.
         """
 
 

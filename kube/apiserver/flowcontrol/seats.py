@@ -1,4 +1,4 @@
-"""The server's seats, which the requests of all priority levels share."""
+"""The seats (concurrency slots) of API Priority and Fairness, which all priority levels share."""
 
 import math
 from collections.abc import Iterable, Mapping
@@ -57,7 +57,9 @@ class PriorityLevel:
         """Whether requests are rejected instead of queued when no seat is free."""
         self.queue = FairQueue()
         self.steps = 0
-        """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
+        """The amount of work in this event loop iteration. Starting a request counts as 1, and so does each
+        chunk of a long response.
+        """
         self.pieces = 0
         """The number of response chunks sent in this event loop iteration. They count toward the next
         iteration's work limit.
@@ -65,15 +67,17 @@ class PriorityLevel:
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The process's CPU time at the start of the current period of queuing."""
+        """The value of ``time.process_time()`` when the current overload began, that is, when requests
+        started to queue.
+        """
 
 
 class SeatAllocator:
     """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused seats."""
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
-        """``steps_per_turn`` is the amount of work that each priority level may do per event loop iteration.
-        Further requests wait for the next iteration, even if seats are free.
+        """``steps_per_turn`` limits how many requests and response chunks each priority level may handle per
+        event loop iteration. Further requests wait for the next iteration, even if seats are free.
         """
         self._steps_per_turn = steps_per_turn
         self._seats = seats
@@ -130,8 +134,8 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def reset_work_and_admit_waiters(self) -> bool:
-        """Resets each priority level's work counter for a new event loop iteration, and admits queued
-        requests. Returns whether the next iteration needs a reset too.
+        """Resets each priority level's count of work done in this event loop iteration, and admits queued
+        requests. Returns whether this method must be called again in the next iteration.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

@@ -35,7 +35,7 @@ def advertised_address(host: str) -> str:
 
 
 class NetworkListener(Struct, frozen=True):
-    """The server's listening sockets in a separate network, such as that of the nodes, and its IP address there."""
+    """The API server's listening sockets and IP address in an additional network, such as the nodes' network."""
 
     sockets: tuple[socket.socket, ...]
     ip: str

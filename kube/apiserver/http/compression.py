@@ -36,9 +36,11 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
-    """Returns the data as a self-contained gzip member, so that an idle stream needs no compressor in memory.
+    """Returns the data as a complete gzip member. No compressor state is kept between calls, so idle streams
+    use no memory for it.
 
-    Only medium-sized data is actually compressed. Compressing very large data would block the event loop.
+    Small and very large data is stored uncompressed in the member. Compressing very large data would block
+    the event loop.
     """
     packer = zlib.compressobj(
         _LEVEL if GZIP_THRESHOLD_BYTES < len(data) <= 2 * _CHUNK_BYTES else 0,

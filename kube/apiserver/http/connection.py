@@ -95,8 +95,8 @@ class Connection(asyncio.Protocol):
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
         self._head_to_reparse = b""
-        """If a request asks for an unsupported upgrade, this holds its headers without `Upgrade`, to be
-        parsed again.
+        """The headers of a request that asked for an unsupported protocol upgrade, with `Upgrade` removed.
+        They are parsed again as an ordinary request.
         """
         self._is_http_1_0: bool | None = None
         """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
@@ -266,7 +266,7 @@ class Connection(asyncio.Protocol):
             self._head_to_reparse = encode_request_head(request, without="upgrade")
             return
         if self._waiter is None and self._transport is not None:
-            self._paused = True  # the worker is still busy with an earlier request
+            self._paused = True  # an earlier request on this connection is still being handled
             self._transport.pause_reading()
         self._arriving = request
         self._requests.append(request)
@@ -349,7 +349,9 @@ class Connection(asyncio.Protocol):
                 self._transport.close()
 
     async def _delay_close_for_sending_client(self) -> None:
-        """Gives a client that is still sending some time to read its response."""
+        """Delays closing the connection, so that a client that is still sending its request has time to read
+        the response.
+        """
         self._arriving = None
         transport = self._transport
         if transport is not None and not transport.is_closing() and transport.can_write_eof():

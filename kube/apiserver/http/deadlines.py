@@ -22,7 +22,7 @@ class RequestDeadline:
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._ends: dict[asyncio.Task[Any] | None, float] = {}
-        """Maps each task inside the block to its deadline, earliest first."""
+        """Maps each task that is inside this context manager to its deadline, earliest first."""
         self._timer: asyncio.TimerHandle | None = None
 
     def __enter__(self) -> None:

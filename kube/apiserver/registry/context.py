@@ -41,7 +41,8 @@ class Context(Struct, frozen=True):
     """Describes who made a request, for which object, and when. The objects being written are passed
     separately.
 
-    ``warnings`` and ``observation`` belong to the caller. Code that handles the request only adds to them.
+    ``warnings`` and ``observation`` are outputs: request handlers only add to them, and the caller reads
+    them.
     """
 
     user: UserInfo

@@ -16,12 +16,12 @@ from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, 
 
 UNSAFE_DELETE_OPTION_PATH: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
 UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
-"""The verb that a user needs, besides `delete`, to delete an undecodable object."""
+"""The RBAC verb that a user needs, in addition to `delete`, to delete a corrupt object."""
 
 
 class CorruptObjectDeleter(ObjectDeleter):
-    """Deletes a stored object that cannot be decoded, unless it changes in the meantime. ``self.object`` is
-    always None.
+    """Deletes a stored object that cannot be decoded, unless it is modified during the deletion. There is no
+    decoded object, so ``self.object`` is always None.
     """
 
     _revision = 0

@@ -33,7 +33,7 @@ class ObjectDeleter:
         self._step: NextDeletionAction | None = None
         self._marked: Any = None
         self.object: Any = None
-        """The stored object that the planned step applies to."""
+        """The stored object, as last read by ``plan_next_deletion_action``."""
         self.outcome: Deleted | None = None
 
     async def plan_next_deletion_action(self) -> bool:

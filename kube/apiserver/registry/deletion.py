@@ -28,12 +28,14 @@ FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
 class NextDeletionAction(msgspec.Struct, frozen=True):
-    """The next step of a deletion. ``options`` includes the effective grace period. ``step`` is one of:
+    """The next step of a deletion. ``options`` includes the effective grace period.
 
+    ``step`` is one of:
     - ``remove``: remove the object from storage.
-    - ``mark``: store ``object`` with its deletionTimestamp. ``keeps`` means that finalizers or a grace period
-      delay the removal.
+    - ``mark``: store ``object`` with its deletionTimestamp.
     - ``wait``: do nothing, because the object is already being deleted.
+
+    For ``mark``, the ``keeps`` field is true if finalizers or a grace period delay the removal.
     """
 
     step: Literal["remove", "mark", "wait"]
@@ -141,8 +143,8 @@ def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
 def _finalizer_for_propagation_policy(
     strategy: Strategy, meta: ObjectMeta, options: DeleteOptions
 ) -> str | None:
-    """Returns the finalizer for the propagation policy, taken from the options, the object's finalizers or
-    the kind's default, in that order.
+    """Returns the finalizer that implements the deletion's propagation policy. The policy comes from the
+    delete options, or else from the object's finalizers, or else from the kind's default.
     """
     if options.orphan_dependents is not None:
         return FINALIZER_ORPHAN if options.orphan_dependents else None

@@ -31,21 +31,23 @@ ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] =
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""Maps (apiVersion, kind) to the paths of list fields that are serialized even when empty. This table omits
-fields inside an atomic list (`listType=atomic`).
+"""Maps (apiVersion, kind) to the paths of the list fields that appear in JSON even when they are empty.
+Fields nested in a `listType=atomic` list are not listed here.
 """
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
 class _ExplicitEmptyList(tuple[Any, ...]):
-    """The type of EXPLICIT_EMPTY, so that it is distinguishable from ``()`` by identity."""
+    """The type of the marker for a list that a client explicitly sent as empty. A subclass is needed so that
+    ``is`` can tell the marker from ``()``.
+    """
 
     __slots__ = ()
 
 
 EXPLICIT_EMPTY: Final = _ExplicitEmptyList()
-"""A marker for a list that the client explicitly sent as empty. It equals ``()``, and is only kept until
-managedFields are computed.
+"""A marker for a list that the client explicitly sent as ``[]``. It compares equal to ``()``. An object holds
+the marker only until its managedFields have been computed.
 """
 
 _EMPTY_LIST_PATTERN: Final = re.compile(
@@ -72,7 +74,9 @@ def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
 
 
 def pop_explicit_empty_lists(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any, list[ListPath]]:
-    """Replaces each EXPLICIT_EMPTY with ``()``, and returns the new object and the paths of those lists."""
+    """Finds the lists at ``paths`` that the client explicitly sent as empty (EXPLICIT_EMPTY). Returns the
+    object with each of them replaced by ``()``, and their paths.
+    """
     found = []
     for path in paths:
         value = obj

@@ -55,7 +55,7 @@ class NamespaceStrategy(Strategy):
 
 
 class NamespaceFinalizeStrategy(StatusStrategy):
-    """``namespaces/finalize``, which updates ``spec.finalizers``."""
+    """The strategy for the ``namespaces/finalize`` subresource, which updates ``spec.finalizers``."""
 
     subresource: ClassVar[str] = "finalize"
 
@@ -69,7 +69,7 @@ class TwoPhaseDeletionStore(Store):
     """
 
     async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
-        """Checks the UID precondition before the generic code does, because upstream has a different error
+        """Checks the UID precondition itself, before the base class does, to match upstream's special error
         message for namespaces and CRDs.
         """
         wanted = options.preconditions

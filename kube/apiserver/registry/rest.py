@@ -57,7 +57,7 @@ class ObjectResult(msgspec.Struct, frozen=True):
 
 
 class StatusResult(msgspec.Struct, frozen=True):
-    """A result containing a Status. ``created`` is set for bindings and evictions."""
+    """A result whose body is a Status. ``created`` selects HTTP 201, which bindings and evictions return."""
 
     status: Status
     created: bool = False
@@ -116,7 +116,7 @@ class Registry:
         return self._changes + self.table.revision
 
     def install(self, resources: ResourceHandlers) -> None:
-        """Serve a resource, in all versions that share its storage."""
+        """Registers the REST handlers of a resource. They serve all API versions that share its storage."""
         self._handlers[resources.resource.gvr] = resources
         self._changes += 1
 

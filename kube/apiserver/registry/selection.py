@@ -75,7 +75,7 @@ def _string_attribute_path(value: Any, path: str) -> str | None:
 
 
 _CHARS_PER_FILTER: Final = 1024
-"""The selector length, in characters, that adds one unit to the estimated CPU cost of matching an object."""
+"""Longer selectors are slower to match. This many selector characters count as one unit of CPU cost per object."""
 _COST_PER_CHAR: Final = 7
 """The estimated CPU cost of parsing one selector character, charged to the event loop's work budget."""
 

@@ -331,7 +331,7 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # Always set a limit, as upstream does, so that the list is read at exactly the requested
+        # Always set a limit, as upstream does. A list with a limit is read at exactly the requested
         # resourceVersion.
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 

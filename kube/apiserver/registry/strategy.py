@@ -28,7 +28,9 @@ from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
 _KINDS_WITHOUT_METADATA_CHECK: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
-"""For these kinds, upstream's kind-specific validation ignores the metadata. Only the generic metadata checks apply."""
+"""The kinds whose own validators don't check metadata upstream. They get only the metadata checks that all
+kinds share.
+"""
 _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
     (
         "CSINode",
@@ -46,7 +48,9 @@ _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""For these kinds, upstream's kind-specific validation checks the new metadata without comparing it to the old."""
+"""The kinds whose own update validation in upstream checks only the new metadata, without comparing it to the
+old metadata.
+"""
 _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
     r"|dnsConfig\.searches\[|name must consist of alphabetic|for zero sleep"
@@ -158,8 +162,8 @@ class Strategy:
     def prepend_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """Returns the generic metadata errors, followed by ``faults``. As in upstream, an error may appear
-        twice.
+        """Returns the errors from the metadata validation that all kinds share, followed by ``faults``. As in
+        upstream, an error may appear twice.
 
         Call this whenever finalizers change, because many kinds do not validate finalizers themselves.
         """
@@ -182,8 +186,8 @@ class Strategy:
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        # Controllers copy even an invalid (negative) generation to observedGeneration, so ignore errors about
-        # that field.
+        # If the stored generation is negative, controllers copy that invalid value to observedGeneration.
+        # Ignore the resulting errors.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.prepend_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
@@ -206,7 +210,7 @@ class Strategy:
         return found(new, old) if found is not None else ()
 
     async def after_update(self, ctx: Context, new: Any, old: Any) -> None:
-        """Releases resources that the updated object no longer uses. Must not raise."""
+        """Called after an update to release any allocations that only the old object used. Must not raise."""
 
     # -- delete
 

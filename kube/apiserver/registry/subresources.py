@@ -30,8 +30,8 @@ from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVe
 
 
 class ScaleRest:
-    """Serves the scale subresource. Custom resources override ``get_scale``, ``with_replicas``,
-    ``replicas_path`` and ``validate``.
+    """Serves the scale subresource. The subclass for custom resources overrides ``get_scale``,
+    ``with_replicas``, ``replicas_path`` and ``validate``.
     """
 
     def __init__(self, store: Store) -> None:
@@ -59,7 +59,9 @@ class ScaleRest:
         return ObjectResult(self.get_scale(ctx, found.object))
 
     def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> OptimisticKeyUpdate:
-        """Starts an update that never creates the object. The UID precondition is checked later, in ``apply_scale``."""
+        """Starts an update of the object being scaled, which must already exist. The UID precondition is
+        checked later, in ``apply_scale``.
+        """
         return self.store.begin_update(ctx, None, may_create=False)
 
     def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:

@@ -201,11 +201,11 @@ def install_all_resources(
     """Installs every resource in the registry's table, and returns the stores by group and resource. Raises
     LookupError if a resource has no handler.
 
-    - ``reviews``: the REST handlers of the review kinds.
+    - ``reviews``: the REST handlers of kinds such as TokenReview.
     - ``guard``: checks for RBAC escalation, if given.
     - ``authorizer``: checks field-level permissions.
-    - ``controllers``: the running controllers, or None if unknown. Creating an object that needs another one
-      gives a warning.
+    - ``controllers``: the running controllers, or None if unknown. A client gets a warning if it creates an
+      object whose controller is not running.
     - ``components``: the health checks for componentstatuses.
     - ``prepare_ips``: awaited before a cluster IP is allocated.
     - ``issuer``: signs service account tokens.

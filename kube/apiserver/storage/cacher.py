@@ -313,7 +313,8 @@ class Cacher:
                 prev = known.pop(kv.key, None)
                 if prev is None and event.prev_kv is not None:
                     prev = self._storage.decode_entry(event.prev_kv)
-                # The key existed before this event, so a missing previous value means that it was compacted.
+                # Unless this event created the key (version 1), a missing previous value means that the value
+                # was compacted.
                 if prev is None and kv.version != 1:
                     raise too_old_resource_version(after, kv.mod_revision)
                 entry = None if event.type is EventType.DELETE else self._storage.decode_entry(kv)

@@ -34,14 +34,14 @@ class Codec:
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
-        """Returns the object's JSON. It is copied out of a buffer, because the encoder's own result would
-        waste up to 50% memory.
+        """Returns the object's JSON. It is encoded into a buffer and then copied, because the bytes that
+        msgspec returns directly can take up to 50% more memory than needed.
         """
         # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
-        # Swap the reusable buffer for an empty one, so that another thread cannot write to it during this
-        # call.
+        # Take the shared buffer and leave an empty one in its place, so that no other thread writes to it
+        # during this call.
         buffer, self._buffer = self._buffer, bytearray()
         encode_into(obj, buffer)
         value = empty_lists_to_null(obj, bytes(buffer))
@@ -50,8 +50,8 @@ class Codec:
         return value
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
-        """Returns (object, is_exact). ``is_exact`` is false if decoding had to convert ``value`` or add
-        defaults to it. Raises DecodeError.
+        """Returns the object, and whether it is exactly what was stored (no conversion or defaulting was
+        needed). Raises DecodeError.
         """
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None
@@ -65,6 +65,6 @@ class Codec:
             raise DecodeError("metadata.name is missing")
         try:
             obj = objects.default(read)
-        except ApiError as error:  # new defaults in the CRD make this object too large
+        except ApiError as error:  # applying the CRD's new defaults made the object too large
             raise DecodeError(str(error)) from None
         return obj, is_own and obj is read

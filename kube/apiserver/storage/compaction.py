@@ -24,7 +24,7 @@ LARGE_HISTORY_CHECK_INTERVAL: Final = 2.0
 POST_COMPACTION_DELAY: Final = 5.0
 """The delay before the next check after an oversized history was compacted. The store needs time to free the memory."""
 MAX_HISTORY_BYTES: Final = 128 * 1024 * 1024
-"""The memory limit for the history, summed over all store members."""
+"""The memory limit for the store's old revisions, summed over all store members."""
 RETAINED_HISTORY_FRACTION: Final = 0.75
 """The fraction of ``MAX_HISTORY_BYTES`` that remains after a compaction by size."""
 
@@ -51,8 +51,8 @@ class StoreCompactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Runs compaction until cancelled. Store errors are logged, and the next check retries.
 
-        Setting the optional ``grown`` event triggers a size check. This replaces polling while the history is
-        small.
+        The caller may set the ``grown`` event to have the size of the store's history checked. If this event
+        is given, the size is not polled while the history is small.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:

@@ -125,7 +125,9 @@ class EncryptionTransformer:
         return first.prefix + SCHEMES[first.scheme].seal(first.secret, text, key, self._random)
 
     def from_storage(self, stored: bytes, key: bytes) -> tuple[bytes, bool]:
-        """Returns the plaintext, and whether it was encrypted with the first key. Raises DecodeError."""
+        """Decrypts a stored value. Returns the plaintext, and whether the value was encrypted with the first
+        configured key, which new writes use. Raises DecodeError.
+        """
         wrong: DecodeError | None = None
         for index, each in enumerate(self._keys):
             if not stored.startswith(each.prefix):

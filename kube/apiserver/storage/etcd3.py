@@ -152,7 +152,7 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        # Set the revision, unless the watch cache has already done so.
+        # The watch cache shares this entry object, and may already have set its revision.
         if not entry.revision:
             entry.set_revision(result.revision)
         return entry

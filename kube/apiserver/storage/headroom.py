@@ -20,14 +20,16 @@ METADATA_UPDATE_HEADROOM_BYTES: Final = 1024
 """The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a finalizer."""
 
 MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * CREATE_HEADROOM_BYTES
-"""Values up to this size need no headroom check, because they are well below the default size limit."""
+"""Values up to this size are well below the store's default size limit, so they skip the check for being too
+close to it.
+"""
 
 
 async def reject_if_near_store_size_limit(
     store: Store, entry: StoredObjectVersion, stored: bytes, current: StoredObjectVersion | None
 ) -> None:
-    """Raises RequestTooLargeError if ``stored``, the bytes to be written for ``entry``, is too close to the
-    store's size limit.
+    """Raises RequestTooLargeError if the value ``stored`` would leave the object too little room to grow
+    within the store's request size limit.
     """
     limit = (await store.status()).max_request_bytes
     needed = len(entry.key) + len(stored) + _required_free_bytes(entry.object, entry.size, current)
@@ -36,7 +38,9 @@ async def reject_if_near_store_size_limit(
 
 
 def _required_free_bytes(obj: Any, size: int, current: StoredObjectVersion | None) -> int:
-    """Returns how many bytes must stay free when ``obj`` (``size`` bytes of JSON) replaces ``current``."""
+    """Returns how many bytes below the store's size limit ``obj`` must stay when it replaces ``current``.
+    ``size`` is the length of its JSON.
+    """
     if current is None:
         return CREATE_HEADROOM_BYTES
     new, old = obj.metadata, replace(current.object.metadata, resource_version="")

@@ -34,8 +34,8 @@ _JSON_THROUGH_UID_PATTERN: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches an object's JSON up to and including its uid. The resourceVersion is inserted right after the
-match, where upstream has it.
+"""Matches the start of an object's JSON, through the uid field. The resourceVersion field is inserted after
+the match, to keep upstream's field order.
 """
 
 
@@ -112,10 +112,10 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns the object's JSON as three chunks, which avoids copying the stored bytes to insert the
-        resourceVersion.
+        """Returns the object's JSON as three chunks to be concatenated. This inserts the resourceVersion
+        without copying all of the stored bytes.
 
-        ``start`` is the number of leading bytes to skip. At most the kind and apiVersion may be skipped.
+        The first ``start`` bytes are omitted. They must not extend beyond the kind and apiVersion fields.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -165,7 +165,7 @@ class EventSink(Protocol):
     """The receiver of a watch's events. Both methods are called on the event loop and must not block."""
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
-        """Receives the next batch of events. If it returns False (the receiver is too slow), the watch ends
+        """Receives the next batch of events. Return False if the receiver can't keep up. The watch then ends,
         and ``closed`` is called.
 
         The initial state arrives as a single batch. Accept it however large it is.
@@ -257,7 +257,9 @@ class OptimisticKeyUpdate(Protocol):
         ...
 
     async def write(self, obj: Any) -> StoredObjectVersion:
-        """Replaces the state that was read, unless the object is unchanged. Raises WriteConflictError."""
+        """Stores ``obj`` in place of the object that ``read`` returned, unless they are equal. Raises
+        WriteConflictError.
+        """
         ...
 
     async def delete(self) -> StoredObjectVersion | None:
@@ -307,8 +309,8 @@ class ResourceEmptinessTracker:
 
 class StorageWatch(WatchHandle, Protocol):
     def finish(self) -> None:
-        """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
-        ``closed(None)``.
+        """Ends a watch that has timed out. Sends a final bookmark if bookmarks were requested, then calls the
+        event sink's ``closed`` method with None.
         """
         ...
 
@@ -331,7 +333,9 @@ class Storage(Protocol):
 
     @property
     def is_cache_populated(self) -> bool:
-        """Whether the watch cache has been filled. It may be stale if an undecodable value has stopped its updates."""
+        """Whether the watch cache has been filled. A filled cache can still be stale, because it stops
+        updating at a stored value that it can't decode.
+        """
         ...
 
     async def start(self) -> None:

@@ -125,5 +125,7 @@ class LeaseManager:
 
 
 def _lease_reuse_seconds(ttl: int) -> float:
-    """Returns how many seconds an object may outlive its TTL."""
+    """Returns how many seconds a store lease may be reused for new objects. An object can outlive its TTL by
+    this much.
+    """
     return min(LEASE_REUSE_TTL_FRACTION * ttl, REUSE_SECONDS)

@@ -1,5 +1,5 @@
-"""Handles the empty lists and zero timestamps that upstream serializes as null. For lists, this affects the
-fields without `omitempty`.
+"""Handles the values that upstream serializes as null: zero timestamps, and empty lists in fields without
+`omitempty`.
 
 Fields are matched by their full path, because free-form JSON may contain keys with the same names.
 """

@@ -14,7 +14,9 @@ def check_preconditions(
 
 
 def find_failed_precondition(preconditions: Preconditions, entry: StoredObjectVersion | None) -> str:
-    """Returns a message for the failed precondition, or "". A missing object has an empty uid and resourceVersion."""
+    """Returns a message if the UID or resourceVersion precondition fails, and "" otherwise. If ``entry`` is
+    None, both values count as empty.
+    """
     meta = None if entry is None else entry.object.metadata
     uid = "" if meta is None else meta.uid
     if preconditions.uid is not None and preconditions.uid != uid:

@@ -30,13 +30,15 @@ WAIT_SECONDS: Final = 3.0
 PROGRESS_REQUEST_INTERVAL: Final = 0.1
 """While a request waits for the cache to catch up, a remote store is asked for a progress notification this often."""
 CORRUPT_VALUE_RETRY_INTERVAL: Final = 1.0
-"""The interval between retries after a corrupt value has stopped the cache, as in upstream."""
+"""While a corrupt stored value keeps the watch cache stopped, the value is reread this often (in seconds), as
+in upstream.
+"""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
 
 class WatchCacheFeeder:
-    """Feeds a watch cache from the store. ``dispatch`` receives each batch of events, and ``tasks`` owns the
-    background tasks that start and restart the watch.
+    """Keeps a watch cache up to date by watching the store. The ``dispatch`` callback receives each batch of
+    events. The background tasks that start and restart the watch run in ``tasks``.
     """
 
     def __init__(
@@ -175,8 +177,8 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            # The store is unavailable. Let the cache restart, because a restart waits for the store and logs
-            # the outage.
+            # The store is unavailable. Return False so that the cache restarts, which waits for the store and
+            # logs the outage.
             return False
         return False
 
@@ -231,9 +233,7 @@ class WatchCacheFeeder:
     # -- watching the store
 
     def _apply_watch_batch_to_cache(self, batch: WatchBatch) -> None:
-        """Applies a batch of store events to the cache. The store calls this as soon as it has applied the
-        changes.
-        """
+        """Applies a batch of store events to the cache. The store calls this method immediately after a write."""
         try:
             if batch.events:
                 self._dispatch(batch)

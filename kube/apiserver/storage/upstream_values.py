@@ -1,6 +1,6 @@
 """Converts kube-apiserver's stored values to this server's format, so that a real cluster's etcd can be read.
 
-Upstream stores most built-in kinds as protobuf, and CRDs as v1beta1 JSON, a version that it does not serve.
+Upstream stores most built-in kinds as protobuf. It stores CRDs as v1beta1 JSON, although it serves only v1.
 The conversion follows pkg/apis/apiextensions/v1/conversion.go in apiextensions-apiserver.
 """
 

@@ -19,11 +19,15 @@ from kube.apiserver.storage.interface import (
 
 MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
-"""The maximum number of events in the history. A watch that starts earlier reads the store's history."""
+"""The maximum number of events in the watch cache's history. A watch that needs older events reads them from
+the store.
+"""
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The size limit of the history, in stored bytes. Its actual memory use is at least twice that."""
+"""The size limit of the watch cache's event history, counting objects at their size in the store. The history
+uses at least twice as much memory.
+"""
 HISTORY_MAX_AGE_SECONDS: Final = 75.0
-"""Events older than this are dropped from the history, unless it is already small (upstream's eventFreshDuration)."""
+"""The watch cache drops events older than this, unless it holds only a few (upstream's eventFreshDuration)."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
 
 FieldGetter = Callable[[Any], str]
@@ -117,17 +121,19 @@ class LazyWatchEventsForChange(Struct, eq=False):
         return self._deleted
 
     def get_filtered_event(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
-        """Like ``event_for_selector_transition``, but the object counts as matching only if it also passes ``filter_``."""
+        """Returns the event for a watch that has both a selector and ``filter_``, or None. ``was`` and
+        ``now`` say whether the object matches the selector before and after the change.
+        """
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
         return self.event_for_selector_transition(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
-    """Holds the objects of one resource at ``revision``, and the changes since revision ``floor``.
+    """Holds the objects of one resource as of store revision ``revision``, and the changes made since
+    revision ``floor``.
 
-    - ``prefix``: the resource's key prefix, ending in a slash. It is followed by ``namespace/name`` or
-      ``name``.
+    - ``prefix``: the part of each storage key before ``namespace/name`` or ``name``. It ends in a slash.
     - ``fields``: maps each indexed field to its getter.
     """
 
@@ -153,7 +159,7 @@ class WatchCache:
         self.starts = self.loaded = self.changes = 0
         """Counters for metrics: initializations, objects loaded by them, and changes applied."""
         self.fields = tuple(fields.items())
-        """The indexed fields, each with the function that reads it."""
+        """The indexed fields, as pairs of the field's name and a function that reads the field from an object."""
         self._namespaces: dict[bytes, LazySortedEntryMap] = {}
         self._indexes: dict[str, dict[str, LazySortedEntryMap]] = {field: {} for field, _ in self.fields}
 
@@ -203,7 +209,7 @@ class WatchCache:
         return self._record_event(CacheEvent(key, namespace, entry.revision, entry, prev, entry.size, time))
 
     def delete(self, key: bytes, revision: int, time: float) -> CacheEvent | None:
-        """Returns None if the object did not exist."""
+        """Removes an object from the cache and returns the resulting event, or None if the object did not exist."""
         namespace = self.namespace_of(key)
         shelf = self._namespaces.get(namespace)
         prev = None if shelf is None else shelf.by_key.pop(key, None)
@@ -266,7 +272,9 @@ class WatchCache:
         self._fresh_until = history[0].time + HISTORY_MAX_AGE_SECONDS if history else 0.0
 
     def changes_since(self, revision: int) -> list[CacheEvent]:
-        """Returns the changes after ``revision``, which must be at least ``floor``."""
+        """Returns the changes after ``revision``. The cache's history starts at ``self.floor``, so
+        ``revision`` must not be older than that.
+        """
         found: list[CacheEvent] = []
         for event in reversed(self.history):
             if event.revision <= revision:

@@ -25,7 +25,9 @@ ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[LazyWatchEventsForChange, bool, bool]
-"""A tuple of (the change's watch events, whether the old object matched the index key, whether the new one does)."""
+"""One change as seen by a group of watchers: (its watch events, whether the object matched the group's index
+key before the change, whether it matches afterwards).
+"""
 
 
 class Watcher:

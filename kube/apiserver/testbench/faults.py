@@ -126,7 +126,7 @@ class Faults:
         return self.add({"action": "expire-watches", **which})
 
     def add(self, fields: dict[str, Any]) -> Rule:
-        """Adds a rule from the JSON fields that the HTTP route accepts."""
+        """Adds a fault injection rule, given as the JSON object that the HTTP API accepts."""
         spec = parse_rule(fields, self._table())
         rule = Rule(next(self._ids), spec, self._unregister_rule)
         self._rules[rule.id] = rule

@@ -1,5 +1,5 @@
-"""Injects faults into requests and watches. The test bench picks faults by rule, and the cluster simulation
-picks them randomly.
+"""Injects faults into requests and watches. The caller picks the faults, either by a test's rules or randomly
+in a simulation.
 """
 
 import asyncio
@@ -17,7 +17,9 @@ from kube.client.interface import WatchHandle, WatchSink
 T = TypeVar("T")
 
 MAX_DELAYED_BATCHES: Final = 10_000
-"""The maximum number of delayed batches. Beyond it the watch is closed, and the client must resume it."""
+"""The maximum number of event batches that an injected fault may hold back for a watch. If there are more,
+the watch is closed and the client must resume it.
+"""
 
 
 class InjectedRequestFault(Struct, frozen=True, kw_only=True):

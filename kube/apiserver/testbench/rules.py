@@ -26,7 +26,9 @@ _REJECTION_MESSAGE: Final = "a test bench rule rejected the request"
 
 
 class Selection(TypedDict, total=False):
-    """The keyword arguments that select the requests for a ``Faults`` method. An omitted one matches everything."""
+    """The keyword arguments that select which requests an injected fault applies to. An omitted argument
+    matches everything.
+    """
 
     user: str
     """The user name, in which ``*`` matches any string. If omitted, the rule matches every client except the
@@ -49,7 +51,7 @@ class Selection(TypedDict, total=False):
     share: float
     """The fraction of the matching requests to affect, from 0 to 1."""
     seed: int
-    """The seed for the random choice of requests with ``share``."""
+    """The random seed that decides which requests are affected when the ``share`` field is set."""
 
 
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):

@@ -40,7 +40,9 @@ if TYPE_CHECKING:
 
 _MAX_PORT: Final = 65535
 MAX_RESPONSE_BYTES: Final = 1024 * 1024
-"""Large enough for a review response, a user with thousands of groups, or a discovery document."""
+"""The maximum size of a response. It is large enough for an admission review, a user with thousands of
+groups, or a discovery document.
+"""
 _REDIRECT_KEEPS_METHOD: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
 """Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
@@ -53,7 +55,8 @@ webhook timeout.
 class WebhookClient:
     """Sends requests to external servers, without forwarding the credentials of API clients.
 
-    For an untrusted target (``Target.is_guarded``), it connects only to an IP address that it has checked.
+    For an untrusted target (``Target.is_guarded``), it checks that the IP address is not a forbidden one
+    before it connects.
     """
 
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:
@@ -150,7 +153,9 @@ class WebhookClient:
     async def _send_with_redirects(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Sends a request and, unless ``target.is_guarded`` is set, follows redirects as Go's client does."""
+        """Sends a request and follows redirects as Go's client does. Redirects from an untrusted target
+        (``is_guarded``) are not followed.
+        """
         for _ in range(_MAX_REDIRECTS):
             response = await self._send(target, method, path, headers, body)
             location = response.headers.get("Location")

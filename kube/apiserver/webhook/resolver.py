@@ -1,4 +1,6 @@
-"""Resolves the host names of external servers and rejects the addresses that `addresses` forbids."""
+"""Resolves the host names of external servers. Rejects names other than localhost that resolve to a loopback,
+link-local or unspecified address.
+"""
 
 import asyncio
 import socket
@@ -10,8 +12,8 @@ from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local_or_
 
 
 class AddressFilteringDNSResolver(AbstractResolver):
-    """A DNS resolver that rejects forbidden addresses. The connection uses this result, with no second,
-    unchecked lookup.
+    """A DNS resolver that rejects forbidden addresses. The client connects to exactly the addresses checked
+    here, so a second DNS lookup can't bypass the check.
     """
 
     async def resolve(
@@ -29,8 +31,8 @@ class AddressFilteringDNSResolver(AbstractResolver):
 
 
 def require_allowed_addresses(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
-    """Converts resolved addresses to aiohttp's format. Raises ForbiddenAddressError if a name other than
-    localhost resolves to a local address.
+    """Converts resolved addresses to aiohttp's format. Raises ForbiddenAddressError if ``host`` resolves to a
+    local address, unless ``host`` is localhost.
     """
     results: list[ResolveResult] = []
     for family, address, port in found:

@@ -34,14 +34,16 @@ class PodPortResolver(Protocol):
         """Returns an address that forwards to the pod's port, or None if the pod's IP can be reached
         directly.
 
-        Raises OutgoingRequestError if no program serves the port. The message tells the user how to start
-        one.
+        Raises OutgoingRequestError if nothing serves the port. The error message tells the user how to run a
+        program for the pod.
         """
         ...
 
 
 class SimulatedPodPortResolver:
-    """Implements PodPortResolver for clusters whose pods are only simulated. It rejects every port."""
+    """The PodPortResolver for clusters with only simulated pods. It always raises an error, because nothing
+    listens on such a pod's ports.
+    """
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
         raise OutgoingRequestError(
@@ -50,8 +52,8 @@ class SimulatedPodPortResolver:
 
 
 class ServiceResolver:
-    """Resolves a Service to the address of one of its endpoints. The IP of a simulated pod is not reachable,
-    so `pods` is asked for an address to use instead.
+    """Resolves a Service to the address of one of its endpoints. A simulated pod's IP is not reachable, so
+    the `pods` resolver translates it to an address that is.
     """
 
     def __init__(

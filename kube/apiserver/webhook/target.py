@@ -42,7 +42,7 @@ class Target(Struct, frozen=True, kw_only=True):
     """An external server, identified by a URL or by a Service."""
 
     url: str = ""
-    """`https://host[:port][/path]`."""
+    """The server's URL, in the form `https://host[:port][/path]`."""
     service: ServiceReference | None = None
     path: str = ""
     """The URL path, used only together with ``service``."""

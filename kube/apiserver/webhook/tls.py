@@ -11,7 +11,7 @@ from kube.base.cache import LruCache
 from kube.base.wire import pem
 
 _MAX_CONTEXTS: Final = 200
-"""The maximum number of cached contexts. It equals the size of upstream's client cache."""
+"""The maximum number of cached TLS contexts. It equals the size of upstream's webhook client cache."""
 _MAX_BYTES: Final = 8 << 20
 """The limit on the total size of the cached certificates. A CA bundle can be as large as an API object."""
 
@@ -40,7 +40,8 @@ class TlsContextCache:
         """Returns the TLS context for these settings. Raises InvalidTLSConfigError for unusable certificates."""
         found = self._cache.get(trust)
         if found is None:
-            # Loading the system CAs takes 20 ms or more, so do that in a thread.
+            # If no CA is configured, the system CAs are loaded. That takes 20 ms or more, so it runs in a
+            # thread.
             make = create_context if trust.ca or trust.insecure else None
             found = make(trust) if make is not None else await asyncio.to_thread(create_context, trust)
             self._cache[trust] = found

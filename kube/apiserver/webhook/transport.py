@@ -37,8 +37,8 @@ class Transport:
     """Pools connections. It does not follow redirects, store cookies or decompress responses."""
 
     def __init__(self) -> None:
-        # Keep a separate pool for user-chosen addresses, so that they never reuse a connection whose IP
-        # address was not checked.
+        # Requests to user-chosen addresses get their own pool, which checks each IP address. In a shared
+        # pool, they could reuse an unchecked connection.
         self._guarded, self._others = _create_pool(resolver=AddressFilteringDNSResolver()), _create_pool()
 
     async def send(
@@ -82,7 +82,7 @@ def _create_pool(**pool: Any) -> connections.ConnectionPool:
 
 
 def format_failure(error: Exception) -> str:
-    """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
+    """Formats the exception from a failed request, worded like Go's HTTP client."""
     cause = error.__cause__
     if isinstance(error, aiohttp.ClientConnectorError) and isinstance(cause, ForbiddenAddressError):
         return f"dial tcp: {cause.strerror}"

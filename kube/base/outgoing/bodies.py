@@ -1,4 +1,6 @@
-"""Reads bodies that arrive in chunks. A stream's own ``read(size)`` returns only the data that has already arrived."""
+"""Reads HTTP bodies that arrive in chunks. ``StreamReader.read(size)`` is not enough, because it returns only
+the data received so far.
+"""
 
 from asyncio import IncompleteReadError
 from typing import Protocol

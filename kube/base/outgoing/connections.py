@@ -19,8 +19,8 @@ FAILURES: Final = (aiohttp.ClientError, OSError)
 """The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of OSError."""
 _SOCKS_PORT: Final = 1080
 _KEEPALIVE: Final = (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
-"""These options detect a dead peer after 45 seconds, like client-go's pings. TCP_KEEPALIVE is macOS' name for
-TCP_KEEPIDLE.
+"""TCP keepalive options that detect a dead peer after 45 seconds, as client-go does. TCP_KEEPALIVE is the
+macOS name for TCP_KEEPIDLE.
 """
 
 
@@ -33,9 +33,9 @@ class SocksError(aiohttp.ClientError):
 
 
 class ConnectionPool:
-    """A connection pool. It does not follow redirects, store cookies or read ``.netrc``.
+    """An HTTP connection pool. It does not follow redirects, store cookies or read ``.netrc``.
 
-    ``pool`` holds extra arguments for aiohttp's connectors, and ``options`` are passed to its sessions.
+    ``pool`` holds extra arguments for aiohttp's connectors, and ``options`` are passed to aiohttp's sessions.
     """
 
     def __init__(self, pool: Mapping[str, Any] | None = None, **options: Any) -> None:

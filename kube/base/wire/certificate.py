@@ -19,7 +19,7 @@ class Certificate(NamedTuple):
     public_key: bytes
     """The DER-encoded SubjectPublicKeyInfo."""
     uids: tuple[str, ...] = ()
-    """The values of Kubernetes' own subject attribute for a user's UID."""
+    """The user UIDs in the certificate's subject. Kubernetes defines its own X.509 attribute for them."""
 
 
 def read(der: bytes) -> Certificate:

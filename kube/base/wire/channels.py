@@ -99,7 +99,7 @@ class SpdyTransport(Protocol):
         """Returns the next chunk, or b"" if the peer has disconnected."""
 
     async def write(self, data: bytes) -> None:
-        """Raises ConnectionError when the peer has disconnected."""
+        """Sends data to the peer. Raises ConnectionError if the peer has disconnected."""
 
 
 class TcpPipe:
@@ -214,7 +214,9 @@ class SpdyChannels:
 
 
 class WebSocketChannels:
-    """Channels with fixed numbers over a WebSocket with one of Kubernetes' protocols."""
+    """Multiplexes a fixed set of numbered channels, such as stdin and stdout, over one WebSocket. It uses
+    Kubernetes' channel subprotocols.
+    """
 
     def __init__(self, socket: "web.WebSocketResponse", protocol: str, numbers: Iterable[int]) -> None:
         self._socket = socket
@@ -224,7 +226,7 @@ class WebSocketChannels:
 
     def _create_channel(self, number: int) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # `last` marks the final chunk
-            if not last:  # the last chunk only signals EOF, which WebSocket clients don't expect
+            if not last:  # skip the final call: it only signals EOF, which WebSocket clients don't expect
                 await self.send(number, data)
 
         return Channel(number, send)

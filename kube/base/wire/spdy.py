@@ -228,7 +228,9 @@ class SpdyFrameParser:
 
 
 class SpdyFrameWriter:
-    """Builds SPDY frames. Frames with headers must be sent in the order in which they were built."""
+    """Builds SPDY frames. Frames with headers share one compression stream, so they must be sent in the order
+    in which they were built.
+    """
 
     def __init__(self) -> None:
         self._deflate = zlib.compressobj(zdict=DICTIONARY)

@@ -12,7 +12,9 @@ _ABSENT: Final = object()
 
 
 def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
-    """Builds a closure that reads a field. In an object that a schema declares, a null field counts as absent."""
+    """Builds a closure that reads a field. With ``is_object`` (an object declared by a schema), a null field
+    counts as absent.
+    """
 
     def select_field(frame: Frame) -> Any:
         try:
@@ -81,7 +83,7 @@ def _refund_cost_if_empty_optional(frame: Frame, found: Any) -> Any:
 
 
 def build_optional_index_access(run: Run, position: Run) -> Run:
-    """Builds a closure for `value[?key]`, which costs 1 only if the key is present."""
+    """Builds a closure for `value[?key]`. Its CEL cost is 1 if the key is present, and 0 otherwise."""
 
     def evaluate_optional_index(frame: Frame) -> Optional:
         found = get_optional(run(frame), position(frame))

@@ -97,7 +97,9 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _SET_LOOKUP_TYPES: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""For a set lookup of `x in [...]`: maps each supported element type to the types of `x` that can equal it."""
+"""The element types for which `x in [...]` can use a Python set. Each maps to the types of `x` that can equal
+such an element.
+"""
 
 
 def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
@@ -110,7 +112,7 @@ def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> Compi
         try:
             text, source = subject.run(frame), pattern.run(frame)
         except EvaluationError:
-            # If an operand fails, cel-go still charges 1, unless the pattern is a literal.
+            # Match cel-go's cost: a failed operand adds 1 to the cost, unless the regex is a literal.
             frame[0] -= 0 if known else 1
             raise
         if type(text) is not str or type(source) is not str:
@@ -149,8 +151,8 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
 
 
 def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `+` for lists and dynamic types. CEL charges only 1 for it, so long results are charged to a
-    separate work budget.
+    """Plans `+` for operands that are lists or have type `dyn`. Its CEL cost is always 1, so the result's
+    length is charged to a separate work budget to limit slow concatenations.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
@@ -167,8 +169,8 @@ def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) ->
 
 
 def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `find` or `findAll`. A literal pattern is compiled in advance, and kept alive so that it stays in
-    the pattern cache.
+    """Compiles a call to CEL's `find` or `findAll`. A literal pattern is compiled in advance, and the result
+    keeps a reference to it so that it stays in the pattern cache.
     """
     if type(steps[1].constant) is not str:
         return None

@@ -22,17 +22,16 @@ _FIRST_OPERAND_KINDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""Maps each operator to the kinds that its first operand may have. This only decides whether a "no such
-overload" error names the operator.
+"""Maps each operator to the kinds of value that it accepts as its first operand. The table only affects the
+wording of "no such overload" errors.
 """
 
 
 def build_dispatcher(
     name: str, overloads: Sequence[Overload], given: Sequence[Type]
 ) -> tuple[Callable[..., Any], Callable[..., int] | int]:
-    """Returns the function that implements a call, and the call's cost.
-
-    If the possible overloads have different costs, the call costs 1.
+    """Returns the function that implements a CEL call, and the call's CEL cost. The cost is 1 if the
+    candidate overloads differ in cost.
     """
     only = overloads[0]
     costs = {overload.cost for overload in overloads}

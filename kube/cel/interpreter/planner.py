@@ -30,10 +30,10 @@ _INDEX_OPERATORS: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class EvaluationPlanner:
-    """Compiles one expression to closures.
+    """Compiles one CEL expression to closures.
 
-    `names` maps variable and type names to their compiled form. `size` is the length of the list (the frame)
-    in which the closures keep their variables.
+    `names` maps variable and type names to their compiled form. The closures keep their variables in a list
+    called the frame, whose length is `size`.
     """
 
     def __init__(self, variables: Mapping[str, Type], types: Mapping[str, CompiledEvalStep]) -> None:
@@ -60,7 +60,9 @@ class EvaluationPlanner:
         return step.with_json_to_cel_conversion(node.type)
 
     def compile_operand(self, node: syntax.Node) -> CompiledEvalStep:
-        """Compiles a branch of `?:`, or the `a` in `a.b`. Reading a variable in these positions has no cost."""
+        """Compiles a branch of a conditional (`c ? x : y`), or the `a` in `a.b`. In these positions, reading
+        a variable adds nothing to the CEL cost.
+        """
         return self.plan_reference(node) or self.plan_node(node)
 
     def plan_reference(self, node: syntax.Node) -> CompiledEvalStep | None:

@@ -19,10 +19,11 @@ _NOT_CONSTANT: Final = object()
 
 
 class CompiledEvalStep(NamedTuple):
-    """A closure that computes a value, and the fixed part of its cost.
+    """A compiled CEL subexpression: a closure that computes its value, and the fixed part of its evaluation
+    cost.
 
-    `constant` is the value if it is known at compile time. `raw` is true if the value is still JSON and must
-    be converted to the node's type.
+    `constant` is the value if it is known at compile time. `raw` is true if the closure returns JSON that
+    must still be converted to a CEL value.
     """
 
     run: Run
@@ -35,7 +36,7 @@ class CompiledEvalStep(NamedTuple):
         return self.constant is not _NOT_CONSTANT
 
     def with_json_to_cel_conversion(self, declared: Type) -> "CompiledEvalStep":
-        """Returns a step that converts this step's raw JSON result to a CEL value."""
+        """Returns a wrapper around this compiled expression that converts its result from raw JSON to a CEL value."""
         if not self.raw:
             return self
         convert = declared.convert
@@ -56,11 +57,11 @@ def charge_cost(frame: Frame, cost: int) -> None:
 
 
 MAX_WORK: Final = 100_000_000
-"""The work limit for one evaluation, in units of about 10 ns."""
+"""Limits the CPU time of one CEL evaluation. One unit of work takes about 10 ns."""
 IGNORED_ERROR_WORK: Final = 500
-"""The amount of work to charge for an error that `&&`, `||` or a loop ignores."""
+"""The work units charged for each evaluation error that `&&`, `||` or a loop swallows."""
 WORK_PER_COST: Final = 10
-"""The number of work units that take about as long as one unit of CEL cost."""
+"""Converts CEL cost to work units: one unit of cost takes about as long as this many work units."""
 
 
 def charge_work_budget(frame: Frame, steps: int) -> None:

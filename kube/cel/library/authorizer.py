@@ -41,7 +41,7 @@ class AuthorizationQuery:
 
     verb: str = ""
     service_account: tuple[str, str] | None = None
-    """The service account's namespace and name."""
+    """The namespace and name of the service account whose access is checked, or None for the requesting user."""
     path: str = ""
     group: str = ""
     resource: str = ""
@@ -112,7 +112,7 @@ def _run_authorization_check(check: _AuthorizationCheck, verb: str) -> Authoriza
 def _build_setter_overload(
     function: str, overload: str, field: str, rule: costs.Rule | None = None
 ) -> Overload:
-    """Builds the overload for a method that sets one field of a resource check."""
+    """Builds a CEL method that sets one field of an authorization check, such as its namespace."""
 
     def set_field(check: ResourceCheck, value: str) -> ResourceCheck:
         change: dict[str, Any] = {field: value}

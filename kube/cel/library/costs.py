@@ -70,8 +70,8 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Estimates (replacements, unchanged characters) for `replace`. ``length`` is the string's length, and
-    ``found`` is the search string's length.
+    """Estimates how many replacements CEL's `replace` makes, and how many characters it leaves unchanged.
+    ``length`` is the length of the input, and ``found`` is the length of the search string.
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length
@@ -213,8 +213,8 @@ def build_sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
 
 
 def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
-    """Returns the cost rule for `containsIP` or `containsCIDR`. ``passes`` is how often the function reads an
-    address. A string argument also costs the time to parse it.
+    """Returns the CEL cost rule for `containsIP` or `containsCIDR`. ``passes`` is the number of times that
+    the CEL function scans an address. Parsing a string argument adds to the cost.
     """
 
     def compute_cost(cidr: Any, other: Any, _: Any) -> int:
@@ -253,8 +253,8 @@ FORMAT_VALIDATION_COST: Final = _build_cost_rule(
 
 
 def _estimate_selector_parse_cost(length: EstimateRange) -> EstimateRange:
-    """Estimates the cost of parsing a selector. In the worst case, every two characters form one requirement,
-    which allocates a list and an object.
+    """Estimates the cost of parsing a selector. The worst case is one selector requirement for every two
+    characters, each of which allocates a list and an object.
     """
     requirements = length.scaled(0.5).scaled(50)
     return exact_range(_LIST_CREATION_COST).plus(length.scaled(COST_PER_CHARACTER)).plus(requirements)

@@ -18,8 +18,8 @@ _INT64: Final = range(-(1 << 63), 1 << 63)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Quantity:
-    """A quantity stored as `number * 10**scale`, as in Go. For example, `1.0` is stored as `10 * 10**-1`, and
-    so does not count as an integer.
+    """A quantity stored as `number * 10**scale`, as in Go. `1.0` has number 10 and scale -1, and the negative
+    scale means that it does not count as an integer.
     """
 
     cel_type: ClassVar[Type] = QUANTITY

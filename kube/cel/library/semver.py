@@ -21,7 +21,9 @@ _VERSION_PART_NAMES: Final = ("major", "minor", "patch")
 
 @dataclass(frozen=True, slots=True)
 class Semver:
-    """A version. Versions are compared by `order`, which ignores the build metadata after a plus sign."""
+    """A semantic version. The `order` field is its comparison key, which excludes the build metadata (the
+    part after `+`).
+    """
 
     cel_type: ClassVar[Type] = SEMVER
     numbers: tuple[int, ...]

@@ -208,7 +208,8 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
         if escaped := escape_property_name(key):
             fields[escaped] = Field(declared, key)
             if key in RESERVED_AND_KEYWORDS:
-                fields[key] = fields[escaped]  # After a dot, a reserved word needs no escaping.
+                # a reserved word may also be used unescaped, as in `self.namespace`
+                fields[key] = fields[escaped]
         if declared.convert:
             conversions[key] = values.make_nullable_converter(declared.convert)
         if key in schema.required and default == NO_RAW:

@@ -98,8 +98,8 @@ def _scalar_set_key(value: Any) -> tuple[type, Any]:
 
 
 def build_map_list_class(keys: tuple[str, ...]) -> type[list[Any]]:
-    """Returns the class for a list with `x-kubernetes-list-type: map`. Elements are identified by ``keys``,
-    and `+` replaces those with equal keys.
+    """Returns the class for a CEL list with `x-kubernetes-list-type: map`, whose elements are identified by
+    the fields in ``keys``. In `a + b`, an element of `b` replaces the element of `a` that has the same key.
     """
 
     def element_key(element: Any) -> tuple[Any, ...]:

@@ -7,8 +7,8 @@ from kube.cel.errors import CompileIssue
 
 
 class Token(NamedTuple):
-    """`kind` is FLOAT, UINT, INT, STRING, BYTES, NAME, QUOTED or EOF. For operators, `true`, `false`, `null`
-    and `in`, it is the token's text.
+    """A token of a CEL expression. For an operator or a keyword (`true`, `false`, `null`, `in`), `kind` is
+    the token's text. Otherwise it is FLOAT, UINT, INT, STRING, BYTES, NAME, QUOTED or EOF.
     """
 
     kind: str
@@ -39,7 +39,8 @@ _TOKEN = re.compile(
     r"|(?P<OPERATOR>[=!<>]=|&&|\|\||[\[\]{}().,\-!?:+*/%<>])",
     re.ASCII,
 )
-# Matches the start of an incomplete token, up to and including the offending character.
+# Matches input that is not a valid token, such as an unterminated string, up to and including the first
+# invalid character.
 _BROKEN = re.compile(
     rf"(?:'(?:{_ESCAPE}|[^\\'\n\r])*\\?|\"(?:{_ESCAPE}|[^\\\"\n\r])*\\?|`[\w.\-/ ]*|[=&|])?(?s:.)?"
 )

@@ -112,10 +112,10 @@ class ObjectLiteral(Node):
 
 
 class ComprehensionFold(NamedTuple):
-    """The general form of a comprehension. The accumulator starts as `initial` and is updated to `step` while
-    `condition` holds.
+    """A CEL comprehension expressed as a fold (reduce).
 
-    The comprehension evaluates to `result`.
+    The accumulator starts as the value of `initial`. While `condition` holds, each iteration sets it to the
+    value of `step`. The comprehension evaluates to `result`.
     """
 
     accumulator: str
@@ -128,10 +128,11 @@ class ComprehensionFold(NamedTuple):
 class Comprehension(Node):
     """A macro that loops over a list or over the keys of a map.
 
-    - `variables` names the loop variables: (element or key, ""), (index, element) or (key, value).
-    - `macro` is `all`, `exists`, `exists_one` or `bind`, or what the loop builds: `list`, `map` or `entries`.
-    - `test` and `body` are the macro's arguments.
-    - `fold` is the same loop in cel-go's general form, which determines types and costs.
+    - `variables`: the names of the two loop variables. The second is "" if the macro has only one.
+    - `macro`: `all`, `exists`, `exists_one` or `bind`. For a loop that builds a collection, it is `list`,
+      `map` or `entries`.
+    - `test` and `body`: the macro's arguments.
+    - `fold`: the same loop as cel-go represents it, which determines types and costs.
     """
 
     __slots__ = ("body", "fold", "macro", "over", "test", "variables")

@@ -30,8 +30,8 @@ from kube.tracing.options import TracingOptions
 
 Say = Callable[[str], None]
 Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[None]]
-"""A function that starts a component and reports its status through ``Say``. Cleanup goes on the exit stack,
-which is closed after the actors have stopped.
+"""A function that starts a component. It reports its status through the ``Say`` callback. It registers its
+cleanup on the exit stack, which is closed after the actors have stopped.
 """
 RUNNING_MESSAGE: Final = "runs against"
 STANDBY_MESSAGE: Final = "stands by, since another process leads, at"

@@ -118,8 +118,10 @@ def controller_manager(  # noqa: PLR0917  # click passes the options as keyword 
 
 
 async def _find_permitted_controllers(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
-    """Returns the controllers whose service accounts have a role binding. Returns None unless the client is
-    ``system:kube-controller-manager``, the only user that uses those accounts. Raises CommandError.
+    """Returns the controllers in ``names`` whose service accounts have a role binding. Raises CommandError.
+
+    Returns None if the client's user is not ``system:kube-controller-manager``, because the controllers then
+    don't use their service accounts.
     """
     try:
         if not await is_controller_manager(client):

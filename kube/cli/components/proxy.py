@@ -21,7 +21,7 @@ from kube.proxy.proxy_health import ProxyHealthServer
 
 
 def _parse_nodeport_addresses(_: object, __: object, text: str) -> tuple[str, ...]:
-    """Parses the flag's NodePort addresses. Raises click.BadParameter."""
+    """Parses ``--nodeport-addresses``, which is ``primary`` or a list of CIDRs. Raises click.BadParameter."""
     parts = tuple(part.strip() for part in text.split(",") if part.strip())
     if parts == ("primary",):
         return parts

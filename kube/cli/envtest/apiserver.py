@@ -51,12 +51,14 @@ _LIST_FLAG_SUFFIXES: Final = (
     "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
     "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
-"""The name suffixes of list-valued flags. envtest passes such a flag once per value."""
+"""A flag whose name ends in one of these strings takes a list. envtest repeats such a flag for each value."""
 
 
 class _PflagCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Rewrites pflag syntax to click syntax, and validates the flags that have no effect here."""
+        """Translates the arguments from the syntax of Go's pflag to that of click. Also checks the values of
+        kube-apiserver flags that this server does not implement.
+        """
         own = {each.opts[-1][2:]: each for each in self.get_params(ctx) if isinstance(each, click.Option)}
         switches = {name: other_flags.is_boolean_flag(name) for name in other_flags.FLAGS}
         switches |= {name: each.type.name == "boolean" for name, each in own.items()}
@@ -86,7 +88,8 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
         # Strip the optional component prefix, as in kube:Gate=true.
         if name in ("feature-gates", "emulated-version"):
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
-        # Remove duplicate items, except from the flags in which the last value of a key wins.
+        # Remove duplicate items. Keep them in --feature-gates and --runtime-config, where the last value for
+        # a key wins.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
         return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_bool))]

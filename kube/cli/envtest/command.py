@@ -108,7 +108,7 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         own = folder / "kubectl"
         if is_existing_non_wrapper_file(own) or (
             found and Path(found).resolve() == own.resolve()
-        ):  # don't overwrite a real kubectl, or write a wrapper that calls itself
+        ):  # never overwrite a real kubectl, and never write a wrapper that would call itself
             return ()
     if found:
         return (str(Path(found).absolute()),)
@@ -116,4 +116,4 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         raise CommandError("kube-api-test runs kubectl at each start: put kubectl on the PATH")
     return (
         _NO_KUBECTL if layout == "download-binary-assets" else ()
-    )  # write a stub, because envtest downloads all binaries again if kubectl is missing
+    )  # without kubectl, envtest would download all binaries again, so provide a stub

@@ -28,9 +28,7 @@ _IGNORED_FLAGS: Final = (
     *("advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "listen-peer-urls"),
     *("unsafe-no-fsync", "wal-dir"),
 )
-"""Flags that launchers pass but that have no effect here, because the store has one member and never syncs to
-disk.
-"""
+"""etcd flags that are accepted but ignored, because this store has only one member and never syncs to disk."""
 _HEALTH_REQUEST_PREFIX: Final = b"GET /health"
 _HEALTHY_RESPONSE: Final = (
     b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 29\r\nConnection: close\r\n\r\n"

@@ -1,7 +1,7 @@
-"""A journal file in etcd's data directory that passes an in-memory store from one process to the next.
+"""A journal file in etcd's data directory, from which the next process restores the in-memory store.
 
-It holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. For speed, nothing
-is fsynced.
+The file holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. For speed,
+nothing is fsynced.
 """
 
 import fcntl
@@ -29,8 +29,8 @@ _LENGTH_BYTES: Final = 8
 
 
 class JournalRecord(msgspec.Struct, array_like=True):
-    """A full snapshot or a batch of changes. Deleted keys have version 0. ``time`` is the cluster's time,
-    which a test may have advanced.
+    """A journal record, which holds either a full snapshot of the store or a batch of changes. A key with
+    version 0 marks a deletion. ``time`` is the time on the cluster's clock, which a test may have advanced.
     """
 
     time: float

@@ -1,7 +1,7 @@
-"""The flags of kube-apiserver 1.33 to 1.37 that have no effect here.
+"""The flags of kube-apiserver 1.33 to 1.37 that this API server does not implement.
 
-Each flag is listed with the one value that matches this server's behavior. Other values cause a warning or an
-error.
+Each flag is listed with the value that describes how this server behaves anyway. Passing another value causes
+a warning or an error.
 """
 
 import re
@@ -71,8 +71,8 @@ FLAGS: Final = {
     for why, flags in (*_IGNORED_FLAGS_BY_REASON.items(), ("", _FIXED_VALUE_FLAGS))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to (the only supported value, warning text). Other values get the warning, or are rejected
-if the text is empty.
+"""Maps each flag to (its only supported value, warning text). Any other value prints the warning. If the
+warning text is empty, any other value is an error.
 """
 
 
@@ -81,7 +81,9 @@ def is_boolean_flag(name: str) -> bool:
 
 
 def check_unsupported_flag(name: str, text: str) -> None:
-    """Warns or raises UsageError unless the value matches this server's behavior."""
+    """Checks a kube-apiserver flag that this server does not implement. If the value asks for behavior that
+    this server lacks, warns or raises UsageError.
+    """
     value, why = FLAGS[name]
     kind = _infer_value_parser(value)
     if pflag.convert_flag_value(name, text, kind) == kind(value):

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 
 
 class _ClusterWithEtcd(Cluster):
-    """A cluster that restores the data kept by the ``etcd`` replacement, and shares its store with etcd clients."""
+    """The cluster of ``kube envtest``. It starts with the data that the fake ``etcd`` binary has saved, and
+    serves its store to etcd clients.
+    """
 
     def __init__(self, shared: JournaledEtcdStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:

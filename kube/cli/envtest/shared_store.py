@@ -1,9 +1,10 @@
-"""The store shared by the ``kube-apiserver`` and ``etcd`` replacements of ``kube envtest``.
+"""The store that is shared by the ``kube-apiserver`` and ``etcd`` programs that ``kube envtest`` installs.
 
-The API server owns the store while it runs. Otherwise ``etcd`` takes it when a client connects.
+One process owns the store at a time. The owner is the API server if it is running. Otherwise ``etcd`` becomes
+the owner when a client connects.
 
-The owner writes the journal and serves the etcd API on a Unix socket. ``etcd`` proxies its clients to that
-socket.
+The owner writes the journal file and serves the etcd API on a Unix socket. ``etcd`` proxies its clients to
+that socket.
 """
 
 import asyncio
@@ -37,8 +38,8 @@ CONNECT_SECONDS: Final = 5.0
 
 class JournaledEtcdStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
-        """Opens the journal of the keys under ``prefix``. If the prefix is ``/registry``, also opens a socket
-        for etcd clients. Raises CommandError.
+        """Opens the file that persists the keys under ``prefix``. If the prefix is ``/registry``, also opens
+        a socket for etcd clients. Raises CommandError.
         """
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()
@@ -117,8 +118,8 @@ async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalS
 
 
 def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
-    """Takes over the store from the etcd at ``--etcd-servers``. Returns None if that is not our ``etcd``
-    replacement. Raises CommandError.
+    """Takes over the data of the process at ``--etcd-servers``, if that process is the ``etcd`` replacement
+    of ``kube envtest``. Returns None otherwise. Raises CommandError.
     """
     prefix = "/" + prefix.strip("/")
     with _request_store_handover(servers) as folder:
@@ -139,8 +140,8 @@ def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
 
 @contextmanager
 def _request_store_handover(servers: str) -> Iterator[Path | None]:
-    """Asks etcd to release the store and yields its data directory. etcd does not reclaim the store until the
-    block exits.
+    """Asks envtest's ``etcd`` replacement to hand the store over to this process. Yields the store's data
+    directory, or None if there is no handover. ``etcd`` does not take the store back until the block exits.
     """
     connection = _connect(servers.partition(",")[0])
     if connection is None:

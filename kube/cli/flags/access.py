@@ -41,8 +41,8 @@ Flags = Mapping[str, Any]
 
 
 def auth_settings_from_flags(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
-    """Returns the ``Cluster`` arguments. ``given`` names the flags that were set explicitly. Raises
-    click.UsageError or CommandError.
+    """Converts the authentication, authorization and audit flags to ``Cluster`` arguments. ``given`` names
+    the flags that were set explicitly. Raises click.UsageError or CommandError.
     """
     found: dict[str, Any] = {
         "authentication": _build_authentication_options(flags, given),

@@ -59,12 +59,14 @@ def add_access_options(function: C) -> C:
 
 
 def is_access_option(name: str) -> bool:
-    """Returns whether a click parameter name belongs to one of these flags."""
+    """Returns whether a click parameter is one of the authentication, authorization and audit flags."""
     return name.replace("_", "-") in _FLAGS
 
 
 def access_settings_from_flags(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the ``Cluster`` arguments for these flags, or {} if none was set. Raises UsageError or CommandError."""
+    """Converts the authentication, authorization and audit flags to ``Cluster`` arguments. Returns {} if none
+    was set. Raises UsageError or CommandError.
+    """
     source = click.get_current_context().get_parameter_source
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:

@@ -23,7 +23,7 @@ from kube.client.typed import TypedClient
 
 
 def make_serving_options_decorator(usual_port: int) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Returns a decorator that adds the serving flags. ``run_component`` starts the server."""
+    """Returns a decorator that adds the flags for a component's /metrics and /healthz server, such as --secure-port."""
     file = click.Path(path_type=Path, dir_okay=False, exists=True)
     options = (
         click.option(

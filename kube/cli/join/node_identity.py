@@ -67,4 +67,6 @@ class NodeIdentity:
         return self.current
 
     def invalidate(self, refused: Credential) -> None:
-        """Does nothing, because there is no other credential until the next renewal."""
+        """Ignores that the server rejected the credential, because no replacement exists until the next
+        certificate renewal.
+        """

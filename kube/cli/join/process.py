@@ -65,7 +65,7 @@ class JoinOptions(NamedTuple):
     runtime: str = "simulated"
     keep_containers: bool = False
     rules: Sequence[ImageRule] = ()
-    """The host programs that pods may run."""
+    """Rules that map images to the programs on this host that pods may run."""
     tracing: TracingOptions | None = None
     registries: RegistrySettings | None = None
 

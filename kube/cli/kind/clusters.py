@@ -12,8 +12,8 @@ def get_named_cluster(name: str) -> NamedCluster:
 
 
 def list_running_kind_clusters() -> dict[str, Facts]:
-    """Returns the running clusters by kind name. Their info also includes ``nodeNames``, ``hostImages`` and
-    ``imageDir``.
+    """Returns information about each running ``kube kind`` cluster, keyed by cluster name. The information
+    includes ``nodeNames``, ``hostImages`` and ``imageDir``.
     """
     return {
         facts["name"].removeprefix(PREFIX): facts for facts in list_running_clusters() if "nodeNames" in facts

@@ -58,7 +58,7 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
 
 
 def main() -> None:
-    gc.disable()  # speeds up startup, as in kube up
+    gc.disable()  # garbage collection would slow down startup
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     settings = json.loads(sys.argv[2])
     try:

@@ -40,9 +40,9 @@ _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platfor
 
 
 def _validate_cluster_name(name: str) -> str:
-    """Validates a kind cluster name. Raises CommandError.
+    """Validates a cluster name given to the ``kind`` command. Raises CommandError.
 
-    ``kube down`` knows the cluster as ``kind-NAME``, so that must be a valid name too.
+    Other commands, such as ``kube down``, call the cluster ``kind-NAME``, so that must be a valid name too.
     """
     if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
         raise CommandError(
@@ -79,7 +79,9 @@ def _format_quoted_names(names: list[str]) -> str:
 
 
 def _find_cluster(name: str, nodes: tuple[str, ...] = ()) -> Facts:
-    """Raises CommandError if the cluster, or one of its ``nodes``, does not exist."""
+    """Returns the details of a running cluster. Raises CommandError if the cluster, or one of its ``nodes``,
+    does not exist.
+    """
     facts = list_running_kind_clusters().get(name)
     if facts is None:
         raise CommandError(f'no nodes found for cluster "{name}"')
@@ -110,7 +112,8 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    if cluster.directory.exists():  # leave the real kind's kubeconfig entries alone
+    # otherwise the kubeconfig entries may belong to the real kind tool, so keep them
+    if cluster.directory.exists():
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_kubeconfig_entries(each, cluster.name)
 
@@ -271,7 +274,7 @@ def export_logs(folder: Path | None, name: str) -> None:
 @_make_cluster_name_option()
 @_nodes_option
 def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
-    """Loads images from Docker, except those named by kube kind --host-image."""
+    """Loads images from Docker. Skips images that were passed to 'kube kind --host-image'."""
     from kube.cli.kind import images  # noqa: PLC0415  # lazy import: only kind load needs it
 
     facts = _find_cluster(name, nodes)

@@ -32,7 +32,7 @@ _SET_CHILD_SUBREAPER: Final = 36
 
 
 class ShakeCommandRunner:
-    """Runs the trials for the command. The constructor raises ValueError for invalid settings."""
+    """Runs the fault injection trials of ``kube shake``. The constructor raises ValueError for invalid settings."""
 
     def __init__(self, settings: ShakeSettings, reports: ShakeReportWriter) -> None:
         self._shaker = FaultTrialRunner(settings, self._show_progress)
@@ -50,13 +50,13 @@ class ShakeCommandRunner:
         gc.set_threshold(*GC_THRESHOLDS)
         if (
             sys.platform == "linux"
-        ):  # adopt any daemons that the commands start, so that they can be killed below
+        ):  # become a subreaper, so that orphaned descendants can still be found and killed below
             ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         result = self._shaker.result
         try:
             with self._bar:
                 is_complete = run(self._run_until_stop_signal(replay, is_listing=is_listing))
-        except KeyboardInterrupt:  # on Windows
+        except KeyboardInterrupt:  # Ctrl-C on Windows
             is_complete = False
         except ShakeSetupError as error:
             if result.outcomes:
@@ -79,7 +79,7 @@ class ShakeCommandRunner:
         install_stop_handlers(stopped.set)
         if (
             sys.platform != "win32"
-        ):  # handle SIGHUP here, because child processes run in their own sessions and do not receive it
+        ):  # child processes run in their own sessions and get no SIGHUP, so this process must stop them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if replay is not None:
             return await run_until_stopped(

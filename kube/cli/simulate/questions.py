@@ -149,8 +149,8 @@ class SimulationQuestionRunner:
     def _run_and_save_scenario(
         path: Path, tree: dict[str, Any], origin: SourceCluster, *, ends_with_steps: bool
     ) -> Result:
-        """Runs the scenario ``tree`` and saves it to ``path``. In the saved file, ``duration`` is the
-        simulated time that the run took.
+        """Runs the scenario whose fields are in ``tree``, and saves it to ``path`` as YAML. The file's
+        ``duration`` is set to the simulated time that the run took.
         """
         _refuse_to_overwrite_user_file(path, _GENERATED_FILE_HEADER.encode())
         loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)

@@ -80,7 +80,7 @@ async def backup_from_endpoint(
 
     try:
         store = Etcd3Store(config, SystemClock())
-    except EtcdURLError as error:  # a certificate that can't be read
+    except EtcdURLError as error:  # raised here if a certificate file can't be read
         raise CommandError(str(error)) from None
     try:
         async for piece in store.snapshot():

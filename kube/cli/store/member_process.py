@@ -161,8 +161,8 @@ class _StopSignalEvent(asyncio.Event):
 
 
 class _MemberIdentity(NamedTuple):
-    """A store member's identity. ``stored`` is true if it was read from the data directory. Otherwise the
-    member starts from the Raft snapshot ``initial``.
+    """A store member's identity. ``stored`` is true if the identity was read from the data directory. A
+    member without a stored identity starts from the Raft snapshot in the ``initial`` field.
     """
 
     cluster_id: int
@@ -172,13 +172,15 @@ class _MemberIdentity(NamedTuple):
 
     @property
     def members(self) -> tuple[MemberInfo, ...]:
-        """The members of a new store; empty for a member that joins a store or was started before."""
+        """The initial member list if this member is creating a new store. It is empty if the member is
+        joining an existing store or restarting.
+        """
         return getattr(self.initial.data, "members", ())
 
 
 class _MemberProcess:
-    """The components of a member process. They are created in dependency order, and the exit stack ``parts``
-    closes them in reverse order.
+    """The components of a process that runs one store member. They are created in dependency order, and
+    closed in reverse order by the ``parts`` exit stack.
     """
 
     def __init__(

@@ -41,8 +41,8 @@ class ServedUrls(NamedTuple):
 
 
 class EtcdApiServer:
-    """Serves etcd's API as configured by the command-line flags. ``limits`` holds keyword arguments for
-    StoreConfig.
+    """Serves etcd's API as configured by the command-line flags. The ``limits`` attribute holds the flags'
+    limits as keyword arguments for ``StoreConfig``.
     """
 
     def __init__(self, flags: dict[str, Any]) -> None:

@@ -99,7 +99,8 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
 def status(file: Path, output: str) -> None:
     """Show the hash, revision, number of keys and size of a backup.
 
-    FILE may also come from etcd. As in etcdutl, every stored version of a key counts as a key, and so do other records.
+    FILE may also come from etcd. As in etcdutl, the number of keys includes old versions of keys and internal
+    records such as leases.
     """
     try:
         found = backup_status(file)

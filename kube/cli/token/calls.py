@@ -69,8 +69,9 @@ async def create_join_token(
 async def create_access_token(
     client: TypedClient, connection: Connection, role: str, ca: Path
 ) -> dict[str, str]:
-    """Creates a token for a ClusterRole and writes the cluster's CA certificate to ``ca``. Returns the
-    environment variables for ``kube env``. Raises ApiError or CommandError.
+    """Creates a ServiceAccount token with the rights of the ClusterRole ``role``, and writes the cluster's CA
+    certificate to the path ``ca``. Returns the environment variables for ``kube env``. Raises ApiError or
+    CommandError.
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
@@ -107,7 +108,8 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # Overwrite only our own JSON content, not the YAML that kubeadm writes.
+        # Patch the ConfigMap only if this program wrote it. This program writes JSON there, while kubeadm
+        # writes YAML.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 

@@ -53,7 +53,9 @@ def is_loopback(host: str) -> bool:
 
 
 async def discover_cluster(server: str, token: JoinToken) -> Connection:
-    """Returns a verified connection that has the cluster's CA and no credentials. Raises CommandError."""
+    """Fetches the cluster's CA from ``server`` and verifies it with the join token. Returns a connection that
+    trusts this CA and has no credentials. Raises CommandError.
+    """
     stranger = Connection(server=server, insecure=True)
     info = await _fetch_cluster_info(stranger)
     content = info.get(SIGNED_KEY, "")

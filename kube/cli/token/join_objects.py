@@ -59,7 +59,9 @@ verifies the kubelets' serving certificates.
 
 
 def build_bootstrap_objects(server: str, ca: bytes, service_cidr: str) -> Iterator[Any]:
-    """Yields the objects to create. ``server`` is the URL at which new nodes reach the API server."""
+    """Yields the API objects that a cluster needs so that nodes can join. ``server`` is the URL at which new
+    nodes reach the API server.
+    """
     yield ClusterRole(
         metadata=ObjectMeta(name="kubeadm:get-nodes"),
         rules=(PolicyRule(api_groups=("",), resources=("nodes",), verbs=("get",)),),

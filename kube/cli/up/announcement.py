@@ -9,7 +9,7 @@ from kube.cli.clusters import Facts
 
 
 def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bool = False) -> None:
-    """Prints the message. ``path`` is the kubeconfig path as the user wrote it."""
+    """Prints that the cluster is ready and how to reach it. ``path`` is the kubeconfig path as the user wrote it."""
     if as_json:
         click.echo(json.dumps(facts))
     else:

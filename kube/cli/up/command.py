@@ -49,7 +49,7 @@ GROUPS: Final = {
     "Tracing": ("--tracing-*",),
     "Output": ("*",),
 }  # fmt: skip
-"""The sections of the help output. The first section fits on a 24-line screen."""
+"""Groups the flags into sections for ``--help``. The first section should fit on a 24-line screen."""
 
 
 @click.command(cls=GroupedCommand, groups=GROUPS)
@@ -304,7 +304,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if encryption_provider_config is not None:
         settings["encryption"] = _read_encryption_config(encryption_provider_config)
     if scheduler_config is not None:
-        # only validate: the cluster logs any warnings later
+        # Read the file only to validate it. Its warnings are logged later, by the cluster.
         read_scheduler_config(scheduler_config, warns=False)
         settings["scheduler_config"] = scheduler_config
     if programs or programs_file is not None:

@@ -84,8 +84,8 @@ def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
 
 
 def redirect_output_to_log(cluster: NamedCluster) -> None:
-    """Runs in the child: reports the cluster name to the parent, and redirects all further output to the
-    cluster's log.
+    """Reports the cluster's name to the parent process, then redirects all output to the cluster's log. It
+    runs in the background process of ``kube up --detach``.
     """
     with cluster.log.expanduser().open("wb") as log:
         click.echo(f"{_CLUSTER_NAME_LINE_PREFIX}{cluster.name}")

@@ -69,7 +69,8 @@ def why(  # noqa: PLR0917  # click passes the options as keyword arguments
     options: dict[str, Any] = {"namespace": namespace}
     if scheduler_config is not None:
         options["configuration"] = read_scheduler_config(scheduler_config)
-    # This command is read-only, so it can fall back to kubectl's kubeconfig if no kube up cluster is running.
+    # If no cluster from ``kube up`` is running, use kubectl's kubeconfig. That is safe, because this command
+    # only reads.
     path = find_kubeconfig(kubeconfig) if kubeconfig or list_running_clusters() else None
     answer = run(_explain_pod("/".join(words), path, context, options))
     if output == "json":
@@ -111,7 +112,8 @@ async def _explain_pod(name: str, path: Path | None, context: str | None, option
                 transport.get_raw, partial(click.echo, err=True)
             )
         return await ask(client, name, read_log=read_log, **options)
-    # KubeconfigError: an exec credential plugin failed. ValueError: the name is not valid in a URL path.
+    # An exec credential plugin that fails raises KubeconfigError. A name that is invalid in a URL path raises
+    # ValueError.
     except (KubeconfigError, ValueError) as error:
         raise CommandError(str(error)) from None
     except ApiError as error:

@@ -26,8 +26,8 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the cache has not seen yet. It is tracked by UID, because a delete returns no resource
-    version.
+    """A deletion that the informer cache does not show yet. The object is tracked by UID, because a delete
+    request returns no resource version to wait for.
 
     - ``prefix``: the resource's key prefix in the store.
     - ``is_gone``: False if the object may still exist with a deletionTimestamp.
@@ -64,7 +64,7 @@ class ReconcileWriteLog:
     def find_cached_object_for_request(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
-        Call this before sending the request. Afterwards, the object may have been deleted and recreated.
+        Call this before sending the request. A later lookup could find a new object with the same name.
         """
         prefix = request.resource.storage_prefix
         cache = self._caches.get(prefix) if request.name else None
@@ -112,7 +112,7 @@ def _removed_last_finalizer(metadata: ObjectMeta) -> bool:
 
 
 _CURRENT: Final[ContextVar[ReconcileWriteLog | None]] = ContextVar("writes", default=None)
-"""The writes of the current reconciliation; tasks that it starts inherit them."""
+"""The log of the current reconciliation's writes. Tasks that the reconciliation starts share this log."""
 
 
 class WriteRecordingTransport:
@@ -158,9 +158,9 @@ class WriteRecordingTransport:
 class ConsistencyStore:
     """Tracks, for each work queue key, the writes that the informer caches do not reflect yet.
 
-    - ``caches``: the listers, by storage prefix.
-    - ``wake(key)``: called once the caches have caught up.
-    - ``skipped(prefix)``: called when a stale cache delays a key.
+    - ``caches``: the informer cache of each resource, keyed by the resource's storage key prefix.
+    - ``wake(key)``: called once the caches have caught up with the key's writes.
+    - ``skipped(prefix)``: called when a reconcile is postponed because that cache is stale.
     """
 
     def __init__(
@@ -175,9 +175,11 @@ class ConsistencyStore:
         self._wake = wake
         self._skipped = skipped
         self._behind: dict[str, list[str]] = {}
-        """Maps each key to the storage prefixes of the caches that it is waiting for."""
+        """Maps each work queue key to the informer caches that don't reflect its writes yet. A cache is
+        identified by its resource's storage key prefix.
+        """
         self._deferred_keys: dict[str, None] = {}
-        """The keys whose reconciliation was deferred."""
+        """The work queue keys whose reconcile was postponed because an informer cache was stale."""
         self._doubtful: dict[str, list[Request]] = {}
 
     async def caches_reflect_writes(self, key: str) -> bool:
@@ -198,12 +200,12 @@ class ConsistencyStore:
         return False
 
     def keys_awaiting_cache_sync(self) -> list[str]:
-        """Returns the keys that are still waiting for the caches."""
+        """Returns the work queue keys whose last writes may not be in the informer caches yet."""
         return [*self._behind, *self._doubtful]
 
     def record_writes(self, key: str, writes: ReconcileWriteLog, *, failed: bool) -> None:
-        """Records the writes of a finished reconciliation. Requests with an uncertain outcome are recorded
-        only if the reconciliation ``failed``.
+        """Records the writes of a finished reconciliation. Requests that may or may not have taken effect are
+        recorded only if ``failed`` is true.
         """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful
@@ -265,7 +267,7 @@ class ConsistencyStore:
 
 
 class CacheConsistentReconciler:
-    """Reconciles a key only when the caches reflect all earlier writes for it."""
+    """Delays reconciling a key until the informer caches show the writes of that key's earlier reconciles."""
 
     def __init__(self, store: ConsistencyStore, reconciler: Reconciler) -> None:
         self._store = store

@@ -40,11 +40,12 @@ complete. It may be async, in which case each call is awaited before the next.
 
 
 class SharedInformer(Generic[T]):
-    """Caches the selected objects and notifies listeners while ``run`` is running. An exception in a listener
-    ends ``run``.
+    """Caches the selected objects and notifies listeners of changes, for as long as the ``run`` method runs.
+    An exception in a listener ends ``run``.
 
-    - ``selection``: if None, a subclass must call ``_set_list_watch_scope`` before ``run``.
-    - ``latest``: forbids a stale first list.
+    - ``selection``: the objects to cache. If None, a subclass must call ``_set_list_watch_scope`` before
+      ``run``.
+    - ``latest``: if true, the initial list must be up to date rather than possibly stale.
     """
 
     def __init__(
@@ -70,7 +71,7 @@ class SharedInformer(Generic[T]):
         """New listeners that have not received the content of the cache yet."""
         self._inbox: deque[ListWatchResultMessage] = deque()
         self._broken = False
-        """True if the inbox overflowed, so that the watch must be resumed."""
+        """True if the message queue overflowed and stopped the watch, which must then be resumed."""
         self._notifications = 0
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
@@ -268,8 +269,8 @@ class Informer(SharedInformer[T]):
         )
 
     def _has_inbox_capacity(self, waiting: int, message: ListWatchResultMessage) -> bool:
-        """Limits both the count and the total size of queued messages, because a user's listener may block
-        indefinitely.
+        """Returns whether another message may be queued. Both the number and the total size of messages are
+        limited, because a user's listener may block indefinitely.
         """
         return waiting < INBOX_SIZE and not self._limit.add_items_and_check_over_limit(waiting, (message,))
 

@@ -64,11 +64,11 @@ class _ListOrWatchAttempt:
 
 
 class ListWatch(Generic[T]):
-    """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
+    """Keeps a cache (``reflector.indexer``) in sync with the server by listing and watching.
 
-    - ``tell`` must queue each result message, or return False to stop the watch.
-    - Iterate over ``receive(message)`` to apply a message to the cache.
-    - ``start`` resumes a stopped watch. The position is kept in the reflector.
+    The ``tell`` callback gets each list or watch result. It must queue the result, or return False to stop
+    the watch. To apply a queued result to the cache, iterate over ``receive(result)``. ``start`` resumes a
+    stopped watch from the reflector's position.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -108,17 +108,17 @@ class ListWatch(Generic[T]):
         if handle is not None:
             handle.cancel()
 
-    # Message handling, called by the stream's owner
+    # Applying list and watch results to the cache
 
     def receive(self, message: ListWatchResultMessage) -> Iterator[Change[T]]:
         for changes in self.iter_changes_by_event(message):
             yield from changes
 
     def iter_changes_by_event(self, message: ListWatchResultMessage) -> Iterable[Sequence[Change[T]]]:
-        """Applies a message to the cache one event at a time, and yields each event's changes. The caller
-        must exhaust the iterator.
+        """Applies a list or watch result to the cache one event at a time, and yields each event's changes.
+        The caller must exhaust the iterator.
 
-        During each step, the event's ``Cause`` (trace context) is the current one.
+        While the caller handles an event's changes, that event's trace context (``Cause``) is active.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 

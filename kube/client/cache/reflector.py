@@ -53,10 +53,10 @@ Instruction = ListObjectsInstruction | StartWatchInstruction
 
 
 class Reflector(Generic[T]):
-    """The list and watch state of one cache. ``now`` is monotonic time in seconds. ``synced`` is True after
-    the first list.
+    """Decides when to list and when to watch in order to keep one cache up to date.
 
-    If ``latest`` is True, the first list must return the server's latest state instead of a cached one.
+    The ``now`` arguments are monotonic time in seconds. The ``synced`` attribute is True after the first
+    list. With ``latest=True``, the first list must return the server's latest state instead of a cached one.
     """
 
     def __init__(self, indexer: Indexer[T], rng: random.Random, *, latest: bool = False) -> None:
@@ -82,10 +82,11 @@ class Reflector(Generic[T]):
         return ListObjectsInstruction(self._resource_version_for_list())
 
     def apply_list(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
-        """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
-        next.
+        """Replaces the cache's content with a list result, yielding each change as it is made (see
+        ``Indexer.replace``). Call the ``watch`` method next.
 
-        If the caller stops iterating early, the cache is incomplete, and the next ``start`` lists again.
+        If the caller stops iterating early, the cache is incomplete, and the next call to ``start`` lists
+        again.
         """
         self.resource_version = resource_version
         self._list_applied = False

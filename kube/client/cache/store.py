@@ -77,8 +77,8 @@ class Indexer(Lister[T]):
         self._indexes = {**self._indexes, name: buckets}
 
     def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
-        """Lists the matching objects. In a large namespace, it creates and uses a label index, because the
-        disruption controller lists pods on every pod change.
+        """Lists the matching objects. Large namespaces are searched through a label index, built on first
+        use. This matters for the disruption controller, which lists pods on every pod change.
         """
         if (
             not isinstance(selector, Selector)

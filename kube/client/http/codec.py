@@ -86,7 +86,7 @@ def encode_request(request: Request) -> HTTPRequest:
         complaints = check_path_segment_name(segment)
         if complaints:
             raise ValueError(f'invalid {what} "{segment}": {list(complaints)}')
-    # A new object's name is sent in the body. Only a subresource is posted to a path with a name.
+    # A create request has the object's name in the body, not in the path, unless it targets a subresource.
     name = "" if request.verb == "create" and not request.subresource else request.name
     body, content_type = _encode_body(request)
     return HTTPRequest(

@@ -15,8 +15,8 @@ from kube.client.http.transport import HTTPTransport
 async def discover_resources(
     transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False
 ) -> list[str]:
-    """Discovers the server's resources, and adds the missing ones to the table. ``built_in`` selects whether
-    the built-in or the other API groups are queried.
+    """Discovers the server's resources, and adds the missing ones to the table. Queries only the built-in API
+    groups if ``built_in`` is true, and only the other groups if it is false.
 
     Returns the errors of group versions that could not be read. Raises ApiError.
     """
@@ -31,8 +31,8 @@ async def discover_resources(
             return
         for resource in resources_from_discovery(group, version, found):
             if resource.gvr not in table:
-                # Keep only the scale subresource, which has its own type. The others use the parent
-                # resource's type.
+                # Only the scale subresource needs an entry, because it has its own type. Other subresources
+                # use the type of their parent resource.
                 scales = (each for each in resource.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(resource, subresources=typed))

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _V4: Final = "v4.channel.k8s.io"
 _V5: Final = "v5.channel.k8s.io"
-"""Available since Kubernetes 1.30. This version adds a message that closes stdin."""
+"""Version 5 of the streaming protocol (Kubernetes 1.30 and later), which adds a message that closes stdin."""
 _END_OF_INPUT: Final = b"\xff\x00"
 _STDOUT, _STDERR, _STATUS = 1, 2, 3
 _DATA, _ERROR = 0, 1
@@ -36,7 +36,7 @@ this long. The protocol has no way to tell the pod that the client has finished.
 
 
 class HTTPPodStreams:
-    """Implements PodStreams."""
+    """Implements pod logs, exec and port forwarding over HTTP."""
 
     def __init__(self, transport: HTTPTransport) -> None:
         self._transport = transport

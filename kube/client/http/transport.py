@@ -60,12 +60,14 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 BASE_DECOMPRESSION_LIMIT: Final = 32 << 20
 MAX_COMPRESSION_RATIO: Final = 100
-"""Guards against decompression bombs. A response that expands beyond 32 MiB plus this multiple of its
-compressed size is requested again uncompressed.
+"""A limit that guards against decompression bombs. A response may expand to 32 MiB plus this factor times its
+compressed size. A larger response is requested again without compression.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
-"""A dummy watch request. Pass it to ``_send`` to disable the overall timeout, which does not apply to watches."""
+"""A dummy request to pass to ``_send`` to disable the timeout. This works because watch requests have no
+overall timeout.
+"""
 
 
 class CredentialProvider(Protocol):
@@ -384,7 +386,7 @@ class HTTPTransport:
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
     def _get_tls_context(self, credential: Credential | None) -> ssl.SSLContext:
-        """Returns the TLS context, which all connections share until the credential has a new client certificate."""
+        """Returns the TLS context that all connections share. It is recreated when the credential changes."""
         if self._tls is None or self._tls_credential is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")
@@ -429,8 +431,8 @@ class _WatchStream:
             self.sink.closed(error)
 
     async def _deliver_events(self) -> tuple[bool, ApiError | None]:
-        """Delivers events until the stream ends. Returns ``(ended, error)``, where ``ended`` is False if the
-        sink stopped the stream.
+        """Passes watch events to the sink. Returns ``(True, error or None)`` when the stream ends, or
+        ``(False, None)`` if the sink accepts no more events.
         """
         import aiohttp  # noqa: PLC0415  # lazy import: aiohttp would slow down startup
 

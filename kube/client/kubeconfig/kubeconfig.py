@@ -329,7 +329,9 @@ def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) 
 
 
 def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
-    """Reads a kubeconfig file. With ``alone``, additional documents, which kubectl would ignore, are an error."""
+    """Reads a kubeconfig file. Extra YAML documents in it, which kubectl ignores, cause a warning, or an
+    error if ``alone`` is set.
+    """
     try:
         data = path.read_bytes()
     except FileNotFoundError:

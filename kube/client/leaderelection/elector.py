@@ -50,9 +50,10 @@ class LeaderElector:
         predecessors: Container[str] = (),
         elapsed: Callable[[], float] | None = None,
     ) -> None:
-        """- ``predecessors``: the identities of exited processes, whose Lease can be taken immediately.
-        - ``elapsed``: a monotonic clock that also counts time while the process is suspended. Defaults to
-          ``clock.monotonic``.
+        """``predecessors`` are the identities of exited processes, whose Lease can be taken over immediately.
+
+        ``elapsed`` is a monotonic clock that keeps running while the process is suspended. It defaults to
+        ``clock.monotonic``.
         """
         self._config = config if config is not None else ElectionConfig()
         self._candidate = LeaseCandidateState(identity, self._config, predecessors)
@@ -136,9 +137,11 @@ class LeaderElector:
                 await self._clock.sleep(self._config.retry_period * (1 + self._rng.random() * JITTER))
 
     async def _wait_until_lease_available(self, timers: TimerScheduler, tasks: TaskOwner) -> bool:
-        """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
+        """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first,
+        or if there was nothing to wait for.
+        """
         if self._candidate.can_acquire(self._elapsed()):
-            return False  # the Lease is free but acquiring it just failed, so the caller backs off
+            return False  # the caller has just failed to acquire this free Lease, so make it back off
         follower = _LeaseWatcher(self._candidate, self._elapsed, timers)
         watching = tasks.start(self._watch_lease(follower), name="watch")
         try:
@@ -281,8 +284,8 @@ class LeaderElector:
 
 
 class _LeaseWatcher:
-    """Watches a Lease that another candidate holds. ``vacant`` resolves to True when the Lease can be taken,
-    or False if the watch breaks.
+    """Watches a Lease that another candidate holds. The future ``vacant`` resolves to True when the Lease can
+    be taken over, or to False if the watch breaks.
     """
 
     def __init__(
@@ -313,8 +316,8 @@ class _LeaseWatcher:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:
-            # Deleting the Lease does not free it. The leader keeps leading until its next renewal, so wait
-            # until the Lease would have expired.
+            # Ignore a deletion of the Lease, and wait until it would have expired. The leader does not notice
+            # the deletion until its next renewal, and keeps leading until then.
             if event.type not in (BOOKMARK, DELETED):
                 self._candidate.record_lease_read(event.object, self._elapsed())
         if self._candidate.can_acquire(self._elapsed()):
@@ -322,7 +325,9 @@ class _LeaseWatcher:
         return not self.vacant.done()
 
     def closed(self, error: ApiError | None) -> None:
-        """Ends the wait. After a watch timeout, the Lease is read again immediately."""
+        """Ends the wait for the Lease when the watch closes. If the watch closed without an error, as on a
+        timeout, the Lease is read again immediately.
+        """
         self._report_whether_lease_is_free(vacant=error is None)
 
     def _report_whether_lease_is_free(self, *, vacant: bool) -> None:
@@ -376,8 +381,8 @@ class LeaderGatedTransport:
 _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The (task, LeaderElector) of the leader's current API write. Child tasks inherit this value, and use the
-task to tell that it is not theirs.
+"""The task that is performing the leader's current API write, and its LeaderElector. Child tasks inherit
+context variables, so the task is stored to let them ignore the value.
 """
 
 

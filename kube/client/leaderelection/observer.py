@@ -1,4 +1,4 @@
-"""Observes Leases for processes that are not candidates."""
+"""Observes leader election Leases, for processes that do not take part in the election."""
 
 from collections.abc import Callable
 
@@ -32,8 +32,8 @@ class LeaseObserver:
     async def wait_for_lease_state(
         self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
-        """Waits until a Lease is held or free, depending on ``held``. Calls ``meanwhile`` after each
-        unsuccessful check.
+        """Waits until the Lease has a holder (``held=True``) or is free (``held=False``). Calls the
+        ``meanwhile`` callback between polls.
 
         While the API server is unreachable, the last observed Lease is used.
         """

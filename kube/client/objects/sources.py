@@ -1,5 +1,5 @@
-"""Reads objects from any argument of ``apply``: dicts, typed objects, strings, files, directories, and lists
-of these.
+"""Reads Kubernetes objects from the inputs that the client's ``apply`` method accepts: dicts, typed objects,
+strings, files, directories, and lists of these.
 
 Modelled on the resource builder in k8s.io/cli-runtime.
 """
@@ -30,8 +30,8 @@ _MANIFEST_TEXT_PATTERN: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 
 
 class SourceLocation(NamedTuple):
-    """The location of an object in a manifest. ``name`` identifies the manifest. If the object is an item of
-    a list, ``steps`` is its path in the document.
+    """The location of an object in the manifest called ``name``. If the object is an item of a list,
+    ``steps`` holds the keys and indexes that lead to it.
     """
 
     name: str
@@ -40,7 +40,9 @@ class SourceLocation(NamedTuple):
 
 
 class ManifestItem(NamedTuple):
-    """An object as a dict with Kubernetes field names. ``place`` is set if it was parsed from a manifest."""
+    """An object as a dict with Kubernetes field names. If it was parsed from a manifest, ``place`` is its
+    location there.
+    """
 
     tree: Mapping[str, Any]
     place: SourceLocation | None = None

@@ -33,8 +33,8 @@ class CSRApproverBase(ABC):
         return (Watch(CertificateSigningRequest, own_key),)
 
     async def reconcile(self, key: str) -> Result:
-        """Raises ValueError for a malformed CSR. Raises NotYetError if the requester is not authorized,
-        because the permission may be granted later.
+        """Approves the CSR if it qualifies. Raises ValueError if it is malformed. Raises NotYetError if the
+        requester lacks permission, so that the CSR is checked again later.
         """
         found = self._requests.get("", key)
         if found is None or found.status.certificate or found.spec.signer_name != self.signer:

@@ -60,8 +60,9 @@ def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[s
 
 
 def _check_key_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
-    """Checks that ``usages`` are exactly those required for ``purpose``. Returns ``{error message: whether
-    the check failed}``. Key encipherment is optional, because only RSA keys need it.
+    """Checks that ``usages`` are exactly "digital signature", ``purpose`` and, optionally, "key
+    encipherment", which only RSA keys need. Returns a dict that maps the error message to whether the check
+    failed.
     """
     required = {"digital signature", "key encipherment", purpose}
     fits = set(usages) in (required, required - {"key encipherment"})

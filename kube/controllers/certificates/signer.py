@@ -16,8 +16,8 @@ MAX_SECONDS: Final = 365 * 86400
 MIN_SECONDS: Final = 600
 
 Sign = Callable[[CertificateRequest, Sequence[str], int, float], bytes]
-"""Signs a request, given the usages, the lifetime in seconds and the current time. Returns the PEM
-certificate, or raises ValueError for an unknown usage.
+"""A function ``(request, usages, lifetime in seconds, current time)`` that signs a CSR and returns the PEM
+certificate. It raises ValueError for an unknown usage.
 """
 
 

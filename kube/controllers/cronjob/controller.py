@@ -54,8 +54,8 @@ class CronJobController:
         return (Watch(CronJob, self._queue_keys_for_cron_job_change), Watch(Job, jobs, INDEXES))
 
     def _queue_keys_for_cron_job_change(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
-        """Returns the CronJob's key for an immediate reconcile. After a schedule change, it enqueues the key
-        for the next start time instead.
+        """Returns the CronJob's key, so that it is reconciled immediately. If the schedule has changed,
+        returns no key and instead queues a reconcile for the next start time.
         """
         keys = own_key(old, new)
         if old is None or new is None:

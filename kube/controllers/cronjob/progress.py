@@ -49,7 +49,9 @@ class MutableCronJobStatus(Struct):
 
 
 def _get_scheduled_time(job: Job, now: datetime) -> Time | None:
-    """Returns the Job's scheduled time, or None if a user created the Job or the clock has since been set back."""
+    """Returns the time for which the CronJob scheduled this Job. Returns None if a user created the Job, or
+    if that time is in the future because the clock was set back.
+    """
     try:
         due = datetime.fromisoformat(job.metadata.annotations.get(SCHEDULED_AT, ""))
     except ValueError:

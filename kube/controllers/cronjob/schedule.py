@@ -17,8 +17,8 @@ INTERVAL_TOO_SHORT_MESSAGE: Final = "time difference between two schedules is le
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """The scheduled starts between ``earliest`` and now. ``time`` is the latest one, or None, and ``missed``
-    estimates their number.
+    """Describes the times at which a CronJob was due between ``earliest`` and now. ``time`` is the latest of
+    these times, or None. ``missed`` estimates how many there were.
     """
 
     earliest: datetime

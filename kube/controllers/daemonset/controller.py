@@ -194,7 +194,9 @@ class DaemonSetController:
     async def _deduplicate_revisions(
         self, daemon_set: DaemonSet, kept: ControllerRevision, surplus: Sequence[ControllerRevision]
     ) -> None:
-        """Relabels the pods of duplicate revisions with the kept revision's hash, and deletes the duplicates."""
+        """Deletes the duplicate ControllerRevisions in ``surplus``, after relabelling their pods with the
+        hash of the revision ``kept``.
+        """
         if not surplus:
             return
         label = kept.metadata.labels.get(history.HASH_LABEL, "")

@@ -107,8 +107,9 @@ def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) ->
 def new_replica_set_annotations(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
-    """Returns the new ReplicaSet's annotations, starting from its current ones, ``known``. After a rollback,
-    its old revision number moves to the revision-history annotation.
+    """Returns the annotations for the Deployment's newest ReplicaSet. ``known`` holds its current
+    annotations. If a rollback reuses an old ReplicaSet, its previous revision number is added to the
+    revision-history annotation.
     """
     own = deployment.metadata.annotations
     found = {**known, **{name: value for name, value in own.items() if name not in ANNOTATIONS_TO_SKIP}}

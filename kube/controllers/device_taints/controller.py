@@ -38,7 +38,7 @@ from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.nodelifecycle.pods import evict_pod
 
 STATUS_PERIOD: Final = 10.0
-"""The minimum number of seconds between updates of a rule's condition."""
+"""The minimum number of seconds between updates of a DeviceTaintRule's status condition."""
 BY_POOL: Final = "device-taint-eviction/pool"
 """An index of ResourceSlices and allocated ResourceClaims by ``driver/pool``."""
 

@@ -18,8 +18,8 @@ NO_EXECUTE_EFFECT = "NoExecute"
 
 
 class PodEvictionReason(Struct, frozen=True):
-    """A taint that a pod tolerates until ``time`` (seconds since the epoch), and the DeviceTaintRule that
-    applied it, if any.
+    """When a device taint evicts a pod: ``time`` is the end of the pod's toleration, in seconds since the
+    epoch. ``rule`` is the DeviceTaintRule that set the taint, if any.
     """
 
     time: float

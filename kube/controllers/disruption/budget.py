@@ -33,7 +33,9 @@ class DisruptedPods(Struct, frozen=True):
 
 
 def needs_expected_pod_count(budget: PodDisruptionBudget) -> bool:
-    """Returns whether the PodDisruptionBudget depends on the expected pod count."""
+    """Returns whether the PodDisruptionBudget uses maxUnavailable or a percentage, both of which depend on
+    the total number of replicas.
+    """
     return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
 
 

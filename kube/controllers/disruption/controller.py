@@ -41,8 +41,10 @@ STALE_DISRUPTION_SECONDS: Final = 120.0
 
 
 class DisruptionController:
-    """Updates the status of PodDisruptionBudgets. Work queue keys are either a PodDisruptionBudget's
-    ``namespace/name`` or a pod's ``~namespace/name``.
+    """Updates the status of PodDisruptionBudgets.
+
+    A work queue key is a PodDisruptionBudget's ``namespace/name``. With the prefix ``~``, it instead names a
+    pod whose DisruptionTarget condition may be stale.
     """
 
     name = "disruption"

@@ -125,7 +125,9 @@ class TriggerTimeTracker:
         self._latest: dict[str, Mapping[str, str]] = {}
 
     def compute_trigger_time(self, key: str, service: Service, pods: Iterable[Pod]) -> str:
-        """Returns the annotation value, or an empty string if no change since the last write has a timestamp."""
+        """Returns the value of the last-change-trigger-time annotation: the time of the earliest change since
+        the endpoints were last written. Returns "" if that time is unknown.
+        """
         before = self._pods.get(key)
         times = self._latest[key] = {}
         changed = []

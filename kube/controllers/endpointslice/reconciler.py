@@ -36,8 +36,8 @@ def service_keys_of_managed_slices(controller: str, *slices: EndpointSlice | Non
 
 
 class SlicePlan(Struct, frozen=True):
-    """The slice writes for one address type. New slices have a generateName. ``added`` and ``removed`` count
-    endpoints.
+    """The EndpointSlices to create, update and delete for one address type. New slices have only a
+    generateName. ``added`` and ``removed`` are numbers of endpoints.
     """
 
     create: tuple[EndpointSlice, ...] = ()

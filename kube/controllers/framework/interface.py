@@ -165,5 +165,5 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
 
 
 def make_filtered_enqueue_handler(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
-    """Returns a variant of ``own_key`` that only enqueues objects for which ``test`` is true."""
+    """Returns a watch handler that enqueues the changed object's key, but only if ``test(obj)`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()

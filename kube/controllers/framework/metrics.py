@@ -166,8 +166,9 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
 def make_stale_sync_counter(
     metrics: Metrics, controller: str, resources: Iterable[Resource]
 ) -> Callable[[str], None]:
-    """Returns a function that counts a sync that waited for a stale cache. Its argument is the cached
-    resource's ``storage_prefix``. Only controllers that have this metric in Kubernetes are counted.
+    """Returns a function to call whenever a sync has to wait for a stale cache. The function takes the cached
+    resource's ``storage_prefix`` and increments a metric. It does nothing for controllers that lack this
+    metric in Kubernetes.
     """
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None

@@ -1,4 +1,4 @@
-"""Retries changes for which a watch's ``keys`` function raised an exception."""
+"""Retries a watch event if the controller raised an exception while mapping it to work queue keys."""
 
 from collections.abc import Callable
 from itertools import count
@@ -9,15 +9,15 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Controller, Listers, Result, Watch
 
 FAILED_CHANGE_PREFIX: Final = "missed:"
-"""The prefix of work queue keys that retry a failed ``Watch.keys`` call. The full key is
+"""If a watch's ``keys`` function raises, the call is retried through a work queue key with this prefix:
 ``missed:WATCH_ID:OBJECT_KEY``.
 """
 
 
 class WatchHandlerRetrier:
-    """Wraps a controller to retry its failed ``Watch.keys`` calls with backoff.
+    """Wraps a controller to retry its failed watch event handlers (``Watch.keys``) with backoff.
 
-    A retry calls ``keys(None, obj)``, or ``keys(obj, None)`` if the object was deleted.
+    A retry presents the object as newly added, or as deleted if it no longer exists.
     """
 
     def __init__(
@@ -36,7 +36,9 @@ class WatchHandlerRetrier:
         return hasattr(self._controller, "watch_of")
 
     def add_watch_for_new_kind(self, resource: Resource) -> int | None:
-        """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not need it."""
+        """Adds the controller's watch for a newly defined kind. Returns the watch's ID, or None if the
+        controller does not watch that kind.
+        """
         watch: Watch[Any] | None = getattr(self._controller, "watch_of")(resource)  # noqa: B009  # optional method
         if watch is None:
             return None
@@ -51,7 +53,9 @@ class WatchHandlerRetrier:
             forget_kind(resource)
 
     def record_failed_change(self, number: int, old: HasMetadata | None, new: HasMetadata | None) -> str:
-        """Records a failed change from watch ``number``, and returns the key under which to retry it."""
+        """Records an object change for which the ``keys`` function of the watch with ID ``number`` raised an
+        exception. Returns the work queue key for the retry.
+        """
         obj = new or old
         assert obj is not None
         key = f"{FAILED_CHANGE_PREFIX}{number}:{meta_namespace_key(obj)}"

@@ -9,15 +9,15 @@ from typing import Final
 from kube.controllers.framework.interface import Now, Result
 
 DELAY_PER_POD: Final = 2e-5
-"""The delay in seconds for each pod that a reconcile scanned."""
+"""After a reconcile, the next reconcile of the same object is delayed by this many seconds per pod scanned."""
 
 MIN_PODS_TO_THROTTLE: Final = 50
-"""Owners with fewer pods are not delayed."""
+"""Reconciles are throttled only for workloads with at least this many pods."""
 
 
 class ReconcileThrottle:
-    """Tracks the earliest time at which each work queue key may be reconciled again. The delay is cancelled
-    if the object's version (usually its generation) changes.
+    """Delays repeated reconciles of the same work queue key. A key's delay is cancelled when the ``version``
+    passed for it (usually the object's generation) changes.
     """
 
     def __init__(self, monotonic: Now, *, pace: float = DELAY_PER_POD, longest: float = inf) -> None:
@@ -28,7 +28,9 @@ class ReconcileThrottle:
         self._delays: dict[str, tuple[float, int | str]] = {}
 
     def defer_if_throttled(self, key: str, version: int | str) -> Result | None:
-        """Returns a Result that defers the reconcile if the key is still delayed, and otherwise None."""
+        """If the work queue key is being throttled, returns a Result that postpones its reconcile. Otherwise
+        returns None.
+        """
         until, seen = self._delays.get(key, (0.0, -1))
         left = until - self._monotonic() if seen == version else 0.0
         return Result(left, deferred=True) if left > 0 else None
@@ -37,8 +39,8 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def throttle_by_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. Pass
-        ``more=True`` to skip the delay because pods still have to be created or deleted.
+        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. If pods
+        still have to be created or deleted, pass ``more=True`` to skip the delay.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))

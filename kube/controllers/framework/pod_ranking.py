@@ -51,8 +51,8 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def ages_relative_to_youngest_pod(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """Returns the age of each ready pod that will be deleted (``doomed``), divided by the age of the youngest
-    ready pod in ``pods``.
+    """Returns the age of each ready pod in ``doomed`` (the pods to delete), as a multiple of the age of the
+    youngest ready pod in ``pods``.
     """
 
     def pod_age_seconds(pod: Pod) -> float:
@@ -64,7 +64,7 @@ def ages_relative_to_youngest_pod(doomed: Iterable[Pod], pods: Iterable[Pod], no
 
 
 def pods_to_delete(pods: Sequence[Pod], related: Iterable[Pod], count: int, now: float) -> list[Pod]:
-    """Selects ``count`` pods to delete. Pods on nodes with many ``related`` pods are preferred."""
+    """Selects ``count`` pods to delete, preferring pods on nodes that run many of the ``related`` pods."""
     if count >= len(pods):
         return list(pods)
     on_node = Counter(pod.spec.node_name for pod in related if is_pod_active(pod))

@@ -35,7 +35,7 @@ def _creation_time(pod: Pod) -> float:
 
 
 def has_recently_rejected_pod(pods: Iterable[Pod], now: float) -> bool:
-    """Returns whether any pod was rejected recently enough for backoff to apply."""
+    """Returns whether a recently created pod failed or was deleted before any of its containers ran."""
     since = now - 2 * REJECTED_BACKOFF.cap
     return any(failed_before_running(pod) and _creation_time(pod) > since for pod in pods)
 
@@ -48,8 +48,8 @@ def shortest_delay(*waits: float | None) -> float | None:
 class ReplacementBackoff:
     """Applies a growing delay when a pod has to be replaced again and again.
 
-    In the methods, ``key`` identifies the pod's owner, and ``place`` is a node name or pod name. Each such
-    pair has its own delay.
+    There is a separate delay for each pair of the methods' arguments ``key`` (the pod's owner) and ``place``
+    (a node name or pod name).
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:
@@ -72,7 +72,9 @@ class ReplacementBackoff:
         return 0.0
 
     def was_recently_replaced(self, key: str, place: str = "") -> bool:
-        """Returns whether the last replacement was recent enough for backoff to apply."""
+        """Returns whether a pod was replaced so recently that the backoff still applies. ``key`` identifies
+        the pod's owner, and ``place`` is a node name or pod name.
+        """
         made = self._history.get(key, {}).get(place)
         return made is not None and self._monotonic() - made[1] <= 2 * self._backoff.cap
 

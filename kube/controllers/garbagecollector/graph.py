@@ -306,7 +306,9 @@ class OwnershipGraph:
         return attempts
 
     def _mark_owner_absent(self, dependents: Iterable[GraphNode], identity: ObjectIdentity) -> list[str]:
-        """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this identity."""
+        """Returns the UIDs of the dependents whose owner reference matches ``identity`` exactly. If there are
+        any, records that this owner does not exist.
+        """
         matching = [each.identity.uid for each in dependents if each.depends_on(identity)]
         if matching:
             self.absent[identity] = None
@@ -315,8 +317,9 @@ class OwnershipGraph:
     def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Returns another identity to try for an owner that was not found under the identity ``denied``, or
-        None. Dependents may disagree about the kind or name that belongs to an owner's UID.
+        """Returns the next kind and name under which to look for an owner that was not found as ``denied``,
+        or None. There can be several, because the ownerReferences of different dependents may describe the
+        same UID differently.
         """
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)

@@ -56,8 +56,8 @@ REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZ
 ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
 DELAY_PER_POD: Final = 1e-3
-"""The delay between two reconciles of a Job, in seconds per pod. Jobs use a longer delay than other
-controllers, to handle finished pods in batches.
+"""Each of a Job's pods adds this many seconds to the delay between its reconciles. This is more than in other
+controllers, so that finished pods are handled in batches.
 """
 MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
@@ -281,7 +281,8 @@ class JobController:
         verdict: JobCondition | None,
         backoff: BackoffRecord,
     ) -> None:
-        """Records finished pods in the status, removes their finalizers, and then counts them.
+        """Adds finished pods to status.uncountedTerminatedPods, removes their finalizers, and then moves them
+        to the ``succeeded`` and ``failed`` counters.
 
         When no pods remain, the Job gets its final condition.
         """

@@ -36,7 +36,7 @@ from kube.controllers.job.policies import match_pod_failure_policy
 class PodActions(Struct, frozen=True):
     """The next actions for a Job. Pods are either created or deleted, never both.
 
-    - ``track``: active pods whose tracking finalizer must be restored after a failed deletion.
+    - ``track``: active pods that need their tracking finalizer back, because deleting them failed.
     - ``wait``: the seconds until the Job is requeued.
     """
 

@@ -112,7 +112,9 @@ def _parse_count_annotation(annotations: Mapping[str, str], name: str) -> int:
 
 
 def index_failure_count(pod: Pod) -> int:
-    """Returns the number of earlier failures of the pod's index that count towards the limit."""
+    """Returns how many earlier pods with this pod's completion index have failed and count towards
+    backoffLimitPerIndex.
+    """
     return _parse_count_annotation(pod.metadata.annotations, FAILURE_COUNT)
 
 

@@ -56,8 +56,10 @@ def is_success_policy_met(job: Job) -> bool:
 
 
 def is_pod_failed(job: Job, pod: Pod) -> bool:
-    """Returns whether the pod counts as failed. A terminating pod counts as failed unless the Job waits for
-    pods to terminate. Once the Job has met its success policy, terminating pods never count (KEP-3998).
+    """Returns whether the pod counts as failed.
+
+    A pod that is being deleted counts as failed, unless the Job waits for such pods to terminate. It never
+    counts once the Job has met its success policy (KEP-3998).
     """
     if pod.metadata.deletion_timestamp is not None and is_success_policy_met(job):
         return False
@@ -200,8 +202,10 @@ def _is_index_failed(job: Job, pod: Pod) -> bool:
 def _last_failed_pod_per_index(
     job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: IndexSet
 ) -> dict[int, Pod]:
-    """Returns the last failed pod of each completion index that needs a retry. These pods hold the index's
-    failure count in an annotation, so they must be kept until their replacements exist.
+    """Returns the last failed pod of each completion index that needs a retry.
+
+    Each such pod must be kept until its replacement exists, because its annotation holds the index's failure
+    count.
     """
     busy = over.with_indexes(get_completion_indexes(active))
     last: dict[int, Pod] = {}

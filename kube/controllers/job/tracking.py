@@ -99,8 +99,8 @@ def _index_sort_key(index: int | None) -> int:
 
 
 def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobCondition | None) -> bool:
-    """Returns whether the pod or its Job has finished, so that the pod's tracking finalizer can be removed. A
-    failed pod keeps the finalizer while its completion index awaits a retry.
+    """Returns whether the pod's tracking finalizer can be removed, which is when the pod or its Job has
+    finished. In an Indexed Job, a failed pod keeps the finalizer while it waits to be replaced.
     """
     job = seen.job
     if (

@@ -55,7 +55,7 @@ class PodIPAllocator:
                 meta_namespace_key(pod): (cidr, ip)
                 for pod in pods
                 for ip in normalize_ips((pod.status.pod_ip,))
-                # Stages may set IPs outside of the CIDR.
+                # A KWOK Stage may have given the pod an IP outside the CIDR.
                 if not pod.spec.host_network and ip_address(ip) in network
             }
             pool.mark_allocated([ip for _, ip in taken.values()])

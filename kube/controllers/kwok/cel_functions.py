@@ -20,7 +20,7 @@ _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
     "_*_": lambda left, right: left * right,
     "_/_": arithmetic.divide_double,
 }
-"""The operators that are overloaded for a quantity and an integer."""
+"""The CEL operators that also accept a resource quantity and an integer as operands."""
 
 
 def build_cel_functions(now: Callable[[], float], rng: SeededRandom) -> tuple[Overload, ...]:

@@ -53,7 +53,7 @@ _RELOAD_STAGES_KEY: Final = "stages"
 _RELOAD_USAGES_KEY_PREFIX: Final = "usages "
 """The prefix of the work queue keys that reload all ResourceUsages or ClusterResourceUsages."""
 _UNSUPPORTED_KEY_PREFIX: Final = "unused "
-"""The prefix of the work queue keys that warn about an unsupported KWOK object."""
+"""A work queue key with this prefix names an unsupported KWOK object. Processing the key warns about the object."""
 _ALTERNATIVES: Final = {
     "logs": "annotate the pods with sim.kube-actors.dev/logs",
     "clusterlogs": "annotate the pods with sim.kube-actors.dev/logs",
@@ -273,7 +273,7 @@ class KwokController:
         return not self._has_read_stages
 
     async def _renew_node_lease(self, name: str) -> Result:
-        """Renews the Lease of a node that is driven by Stages."""
+        """Renews the Lease of a node that is simulated by KWOK Stages."""
         node, now = self._nodes.get_by_key(name), micro_time_from_unix_seconds(self._environment.now())
         if node is None or not self._is_simulated_node(node) or not self._has_node_or_pod_stages:
             self._leased.discard(name)
@@ -360,7 +360,7 @@ class KwokController:
     ) -> None:
         """Disables the Stages whose jq expressions take too long for this object."""
         if self._lifecycles.get(gvr) is not lifecycle:
-            return  # a concurrent reconcile has already replaced the Stages
+            return  # a concurrent reconcile has already replaced this resource's KWOK Stages
         none = self._lifecycles[gvr] = StageLifecycle((), self._conditions)
         good = []
         for stage in lifecycle.stages:

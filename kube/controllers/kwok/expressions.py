@@ -27,8 +27,8 @@ class ExpressionError(ValueError):
 
 
 class JqQueries:
-    """Several jq expressions combined into one program. The result of each expression is the list of its
-    non-null outputs, or None if it fails.
+    """Combines several jq expressions into one jq program. Each expression evaluates to a list of its
+    non-null outputs, or to None if it fails.
     """
 
     def __init__(self, expressions: Iterable[str]) -> None:

@@ -30,12 +30,12 @@ _UNSET: Final = -1
 
 
 class ObjectWithExpressionResults:
-    """An object together with the results of the Stage expressions for it."""
+    """An API object, together with the results of evaluating the expressions of KWOK's Stages on it."""
 
     def __init__(
         self, encoded: bytes, found: Mapping[str, Sequence[Any] | None], conditions: CelEvaluator
     ) -> None:
-        """``found`` maps each jq expression to its results."""
+        """``encoded`` is the object's JSON. ``found`` maps each jq expression to its results for this object."""
         self.tree: dict[str, Any] = msgspec.json.decode(encoded)
         self._found = found
         self._conditions = conditions

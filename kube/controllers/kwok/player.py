@@ -1,4 +1,6 @@
-"""Executes Stage steps, which record events, edit finalizers, and patch, delete or apply objects."""
+"""Executes the steps of a KWOK Stage (a lifecycle rule). A step records an event, edits finalizers, or
+patches, deletes or applies an object.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -49,7 +51,7 @@ class StageExecutor:
     async def execute_step(
         self, step: StageStep, gvr: tuple[str, str, str], obj: Any, subject: ObjectWithExpressionResults
     ) -> None:
-        """Executes one step. Raises ApiError, or ValueError for an invalid template."""
+        """Executes one step of a KWOK Stage on the object. Raises ApiError, or ValueError for an invalid template."""
         metadata, client = obj.metadata, self._client
         if step.event is not None:
             type_ = step.event.type or NORMAL

@@ -36,7 +36,9 @@ class ExpressionFrom(Struct, frozen=True, rename="camel"):
 
 
 class MatchExpression(Struct, frozen=True):
-    """A selector condition. ``key``, ``operator`` and ``values`` are the legacy form of the ``jq`` field."""
+    """One condition in the selector of a KWOK Stage. Older Stages set ``key``, ``operator`` and ``values``
+    directly instead of inside the ``jq`` field.
+    """
 
     cel: CelExpressionSpec | None = None
     jq: JqQuerySpec | None = None
@@ -56,8 +58,8 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a KWOK Stage runs, picked at random between ``duration`` and ``jitter_duration``. If
-    ``jitter_duration`` is the smaller value, it is the delay.
+    """The delay before a KWOK Stage runs. It is a random value between the duration and the jitter duration.
+    If the jitter duration is less than the duration, the delay equals the jitter duration.
     """
 
     duration_milliseconds: int | None = None
@@ -97,11 +99,11 @@ class StageStep(Struct, frozen=True):
     delete: bool = False
     patch: StagePatch | None = None
     apply: StagePatch | None = None
-    """A template for another complete object, which is created or updated."""
+    """The template of a separate object that this step creates or updates."""
 
 
 class StageNext(Struct, frozen=True, rename="camel"):
-    """The legacy form of a Stage's ``steps``."""
+    """The ``next`` field of a KWOK Stage, which is the older alternative to its ``steps`` field."""
 
     event: StageEvent | None = None
     finalizers: StageFinalizerChanges | None = None

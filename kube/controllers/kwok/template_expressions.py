@@ -58,7 +58,7 @@ Step = Callable[[TemplateRenderState], None]
 
 
 class ExpressionParser:
-    """Parses the code of one action into a function of the rendering state."""
+    """Compiles the code inside one ``{{ }}`` action of a Go template into a function that evaluates it."""
 
     def __init__(self, code: str) -> None:
         self._code = code

@@ -298,8 +298,10 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _plan_no_execute_taint(self, known: ObservedNode) -> bool:
-        """Returns whether the node has a NoExecute taint to remove or replace now. A node that needs its
-        first such taint is put into its zone's rate-limited queue.
+        """Returns whether the node has a NoExecute taint that must be removed or replaced now.
+
+        If the node needs such a taint and has none yet, it is instead added to its zone's rate-limited
+        tainting queue.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = compute_readiness_taint_changes(known.node)

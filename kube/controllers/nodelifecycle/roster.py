@@ -44,8 +44,8 @@ class ObservedNode(Struct):
 
     @property
     def zone_and_readiness_key(self) -> tuple[str, bool, bool]:
-        """The key by which nodes are counted: (zone, whether the node affects the zone's state, whether the
-        node is ready).
+        """The key for grouping and counting nodes: (zone, whether the node counts toward the zone's health,
+        whether it is ready).
         """
         return self.zone, self.is_counted, self.is_ready
 
@@ -57,7 +57,7 @@ class NodeTracker:
         self.unsettled: dict[str, None] = {}
         """The nodes that are not ready, or whose taints may be out of date."""
         self.shares: Counter[tuple[str, bool, bool]] = Counter()
-        """The number of nodes for each (zone, is_counted, is_ready) combination."""
+        """The number of nodes, keyed by (zone, whether the node affects the zone's state, whether it is ready)."""
         self._monitored: dict[str, ObservedNode] = {}
         self._listed: tuple[Node, ...] = ()
 
@@ -107,7 +107,9 @@ class NodeTracker:
 
 
 def _iter_changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
-    """Yields each element of ``now`` that is not identical to the element at the same index in ``before``."""
+    """Yields the elements of ``now`` that differ (by identity) from those at the same index in ``before``.
+    Yields all elements if the lengths differ.
+    """
     if len(now) != len(before):
         return iter(now)
     return compress(now, map(is_not, now, before))

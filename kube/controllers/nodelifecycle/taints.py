@@ -96,8 +96,8 @@ def apply_taint_changes(
 async def write_taints(
     client: TypedClient, node: Node, changes: Callable[[Node], Changes], now: Time
 ) -> Node | None:
-    """Patches the node's taints, recomputing ``changes`` from the latest node after a conflict. Returns the
-    node, or None if it was deleted. Raises ApiError.
+    """Patches the node's taints and returns the node, or None if it was deleted. After a conflict, the
+    ``changes`` function is called again with the latest node. Raises ApiError.
     """
     name, uid = node.metadata.name, node.metadata.uid
     with ignoring_errors(is_not_found):

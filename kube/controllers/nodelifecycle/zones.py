@@ -109,8 +109,8 @@ class ZoneHealthTracker:
         return node
 
     def seconds_until_next_node(self, now: float) -> float | None:
-        """Returns the seconds until the next node may be tainted, or None if the queue is empty or the rate
-        is 0.
+        """Returns the seconds until the rate limit allows the next node to be tainted. Returns None if no
+        node is waiting or the eviction rate is 0.
         """
         return self.limiter.seconds_until_token(now) if self._waiting else None
 

@@ -72,7 +72,7 @@ class _AutoscalerStatusBuilder:
         self.conditions = autoscaler.status.conditions
         self.metrics: tuple[MetricStatus, ...] = ()
         self.action = self.error = "none"
-        """The ``action`` and ``error`` labels for upstream's metrics."""
+        """The values of the ``action`` and ``error`` labels in the HPA controller's Prometheus metrics."""
 
     def update_condition(self, type_: str, status: bool, reason: str, message: str) -> bool:
         """Sets a condition, and returns whether it differs from the condition in the stored status."""
@@ -295,8 +295,8 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            # Warn only about new failures. A metric that also failed last time has an empty entry in the
-            # status.
+            # Warn only about metrics that did not fail last time. A failed metric leaves an empty entry in
+            # status.currentMetrics.
             if number >= len(known) or known[number].type:
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"

@@ -21,8 +21,8 @@ NOT_SERVED_MESSAGE: Final = "the server could not find the requested resource"
 
 
 class MetricError(Exception):
-    """Raised when no replica count can be computed from a metric. ``MetricEvaluationError`` wraps this error
-    and puts ``context`` before its message.
+    """Raised when no replica count can be computed from a metric. ``context`` is a prefix for the message,
+    which is added when the error is wrapped in ``MetricEvaluationError``.
     """
 
     def __init__(self, message: str, context: str = "") -> None:

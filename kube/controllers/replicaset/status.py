@@ -32,7 +32,7 @@ def calculate_status(
     wait: float | None = None
     for pod in active:
         labels = pod.metadata.labels
-        if labels is not checked:  # skip the match if this is the same labels dict as last time
+        if labels is not checked:  # match the labels only if they are not the same dict as the previous pod's
             checked, fits = labels, wanted <= labels.items()
         labelled += fits
         for condition in pod.status.conditions:  # faster than `find_condition` with thousands of pods

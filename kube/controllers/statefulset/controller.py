@@ -59,8 +59,8 @@ from kube.controllers.statefulset.retention import (
 
 REVISION_HASH: Final = "controller.kubernetes.io/hash"
 DELAY_PER_POD: Final = 1e-4
-"""The reconcile delay per pod, in seconds. It is higher than the default, because a StatefulSet's pods take
-longer to check.
+"""The delay between two reconciles of a StatefulSet, in seconds per pod. It is higher than for other
+controllers, because a StatefulSet's pods take longer to check.
 """
 
 
@@ -102,8 +102,8 @@ class StatefulSetController:
     def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Enqueues the pod's StatefulSet. For a deleted pod without an owner, enqueues the StatefulSet that
-        may need the pod's name.
+        """Returns the key of the pod's StatefulSet. If a pod without an owner was deleted, returns the key of
+        the StatefulSet that may be waiting to create a pod with that name.
         """
         found = tuple(observe(old, new))
         if old is None or new is not None:

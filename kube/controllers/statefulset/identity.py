@@ -63,7 +63,9 @@ def build_pvcs(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentV
 def _add_pvc_volumes(
     stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume, ...]
 ) -> tuple[Volume, ...]:
-    """Returns the volumes with the ordinal's PVC volumes prepended, replacing any volumes of the same name."""
+    """Returns the PVC volumes of the pod with this ordinal, followed by ``volumes``. A volume with the same
+    name as a PVC volume is dropped.
+    """
     claims = build_pvcs(stateful_set, ordinal)
     if not claims:
         return volumes

@@ -47,14 +47,16 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_pod_terminated
 MAX_WAIT_FOR_ATTACHER: Final = 120.0
 """The seconds after which pods get a warning that the driver's external-attacher has not responded."""
 PODS_BY_INLINE_VOLUME: Final = "attachdetach/disk"
-"""An index of pods by the unique names of their inline volumes."""
+"""The name of the informer index that finds the pods that use an inline volume."""
 ATTACHMENTS_BY_VOLUME: Final = "attachdetach/volume"
 ATTACHMENTS_BY_NODE: Final = "attachdetach/node"
 
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""When the controller began to wait for a volume to be attached or unmounted. The key is (node name, is an attach)."""
+"""Maps (node name, waiting for an attach) to the time when the wait began. The flag is False when the
+controller waits for the volume to be unmounted.
+"""
 
 
 class AttachDetachController:
@@ -133,7 +135,9 @@ class AttachDetachController:
         return [name for attachment in attachments for name in attachment_volume_key(attachment)]
 
     async def reconcile(self, key: str) -> Result:
-        """Detaches before attaching, because most volumes can be attached to only one node."""
+        """Detaches the volume from nodes that no longer need it, then attaches it where it is needed.
+        Detaching comes first, because most volumes can be attached to only one node.
+        """
         volume = self._find_csi_volume(key)
         users = {} if volume is None else self._group_volume_users_by_node(key, volume)
         attachments = {
@@ -163,7 +167,9 @@ class AttachDetachController:
         return left if left > 0 else limit
 
     def _find_csi_volume(self, key: str) -> PersistentVolume | None:
-        """Returns the volume for a key, translated to its CSI form."""
+        """Returns the PersistentVolume or inline volume that ``key`` names, as a CSI PersistentVolume.
+        Returns None if it is not found.
+        """
         volume = self._volumes.get("", key)
         if volume is not None:
             return translate_pv_to_csi(volume)
@@ -213,8 +219,8 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records the start
-        time of each pending attach or unmount, to detect timeouts.
+        """Returns the VolumeAttachments whose volume is neither needed by a pod nor mounted on the node. Also
+        records when each pending attach or unmount began, to detect timeouts.
         """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
@@ -250,8 +256,8 @@ class AttachDetachController:
     def _warn_if_attacher_timed_out(
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
-        """Records a warning event on the pods if the external-attacher has timed out. Returns the new start
-        time of the timeout, which restarts after each warning.
+        """Records a warning Event on the pods if the external-attacher has not responded within the timeout.
+        Returns the time from which to measure the next timeout: now after a warning, otherwise ``since``.
         """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since
@@ -339,7 +345,9 @@ class AttachDetachController:
         return True
 
     def differences(self) -> Iterable[str]:
-        """Describes any leftover state for deleted PersistentVolumes. Inline volumes are not checked."""
+        """Describes any state that the controller still keeps for deleted PersistentVolumes. State for inline
+        volumes is not checked.
+        """
         for known in (self._since, self._warned):
             yield from describe_keys_missing_from_cache(
                 {key: known[key] for key in known if "^" not in key}, self._volumes

@@ -97,8 +97,9 @@ def next_pvc_binding_step(
     classes: Sequence[StorageClass],
     waiting: Sequence[str],
 ) -> PVCBindingAction:
-    """Decides the next step for a PVC. ``named`` is the volume in its spec.volumeName, and ``volumes`` are
-    the candidates. ``waiting`` holds the names of unscheduled pods that use the PVC.
+    """Decides the next step in binding a PVC. ``named`` is the volume that the PVC's spec.volumeName refers
+    to. ``volumes`` are the volumes to choose from, and ``waiting`` holds the names of unscheduled pods that
+    use the PVC.
     """
     if BIND_COMPLETED in claim.metadata.annotations:
         return _next_action_for_bound_pvc(claim, named)

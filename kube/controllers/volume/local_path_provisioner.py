@@ -218,8 +218,8 @@ def _queue_keys_for_released_volume(
 
 
 def _queue_key_to_install_default_class(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
-    """Triggers the installation of the default StorageClass once at startup, when the ``default`` namespace
-    is first seen. The work queue key for this task is "".
+    """Returns the work queue key "" when the ``default`` namespace is first seen, which happens once at
+    startup. Reconciling that key installs the default StorageClass.
     """
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 

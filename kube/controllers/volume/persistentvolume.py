@@ -53,7 +53,7 @@ OF_CLAIM = "claim"
 FREE = "free"
 """An index of unclaimed volumes by their StorageClass."""
 RETRY_SECONDS = 15.0
-"""The delay before recycling is retried for a volume that pods still use."""
+"""The seconds between attempts to recycle a released volume (reclaim policy Recycle) while pods still use it."""
 
 
 def _index_unbound_claim(claim: PersistentVolumeClaim) -> Iterable[str]:

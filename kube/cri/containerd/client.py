@@ -20,7 +20,7 @@ except ImportError:
     ) from None
 
 REQUEST_SECONDS: Final = 120.0
-"""The kubelet's runtimeRequestTimeout."""
+"""The default timeout of a CRI call, like the kubelet's runtimeRequestTimeout."""
 _MAX_MESSAGE: Final = 16 * 1024 * 1024
 _OPTIONS: Final = (
     ("grpc.default_authority", "localhost"),  # Go servers reject a socket path as authority
@@ -52,7 +52,9 @@ class ContainerdClient:
         self._channel: grpc.aio.Channel | None = None
 
     def open(self, endpoint: str) -> None:
-        """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The first call connects to it."""
+        """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The connection is made on
+        the first RPC.
+        """
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
     def _get_channel(self) -> "grpc.aio.Channel":

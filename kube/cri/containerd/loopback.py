@@ -25,8 +25,8 @@ class LoopbackRegistryForwarder:
         self._tasks = TaskOwner("registries", on_error=lambda *_: None)
 
     async def forward_port(self, url: str) -> None:
-        """If the URL has a loopback address, forwards its port from the node to the host. Raises
-        RuntimeServiceError.
+        """Makes a loopback URL on the host reachable from the node's network namespace, by forwarding its
+        port. Other URLs are ignored. Raises RuntimeServiceError.
         """
         address = _loopback_address(url)
         if address is None or address in self._servers:

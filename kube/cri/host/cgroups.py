@@ -37,7 +37,7 @@ def require_cgroup_controllers() -> None:
         folders = {
             name: ROOT / name for name in _REQUIRED_CONTROLLERS if (ROOT / name / "cgroup.procs").exists()
         }
-    # the host's root cgroup lacks this file, but a container's has it
+    # cgroup.type exists in a container's root cgroup, but not in the host's.
     is_nested = (ROOT / "cgroup.type").exists()
     if absent := [name for name in _REQUIRED_CONTROLLERS if name not in folders]:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"

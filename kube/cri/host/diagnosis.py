@@ -21,7 +21,9 @@ def require_cap_sys_admin() -> None:
 
 
 def diagnose_failure(message: str, folder: Path) -> HostCheckResult:
-    """Returns the likely cause of an error message. ``folder`` is the test container's directory."""
+    """Returns the likely reason why a trial container failed with ``message``. ``folder`` is that container's
+    directory.
+    """
     of_overlay = check_overlay_support(folder) if "overlay" in message else None
     return (
         of_overlay

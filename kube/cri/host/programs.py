@@ -43,8 +43,8 @@ def find_missing_programs(*names: str, path: str = "") -> list[str]:
 
 
 def require_host_executables(lacking: Sequence[str]) -> None:
-    """Raises UnsupportedHostError if any required program is missing. Checks the programs that every node
-    needs, and also reports ``lacking``, the programs that the caller has already found to be missing.
+    """Raises UnsupportedHostError if this host is missing a program that every node needs, or if ``lacking``
+    is not empty. ``lacking`` lists other programs that the caller found to be missing.
     """
     if names := [
         *lacking,

@@ -36,7 +36,7 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
     """Returns the cause of a failure to create or use a user namespace, and a fix. ``message`` is the last
     error line of the failed program. Returns None if the error has another cause.
     """
-    if "unshare --help" in message:  # this unshare is too old to know --map-auto
+    if "unshare --help" in message:  # an old ``unshare`` command has rejected the --map-auto flag
         return suggest_running_as_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):

@@ -132,7 +132,8 @@ class Archive:
 
     def _open_file(self, name: str) -> IO[bytes]:
         try:
-            # Archives from old Docker versions contain links, which extractfile follows.
+            # Archives from old Docker versions contain links. extractfile follows them, and raises if one is
+            # broken or circular.
             file = self._archive.extractfile(self._get_tar_member(name))
         except (KeyError, RecursionError):
             file = None

@@ -19,7 +19,7 @@ DOCKER_LIST: Final = "application/vnd.docker.distribution.manifest.list.v2+json"
 DOCKER_MANIFEST: Final = "application/vnd.docker.distribution.manifest.v2+json"
 MANIFEST_TYPES: Final = (DOCKER_MANIFEST, DOCKER_LIST, OCI_MANIFEST, OCI_INDEX)
 DOCUMENT_MAX: Final = 4 * 1024 * 1024
-"""The maximum size in bytes of a document that is read into memory."""
+"""The maximum size in bytes of an image's JSON document, such as a manifest, which is read into memory."""
 
 _DIGEST: Final = re.compile("sha256:[a-f0-9]{64}|sha512:[a-f0-9]{128}")
 _ARCHITECTURES: Final = {

@@ -110,7 +110,7 @@ class ImageDirectory:
             record = self.load_records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
-                # Skip fsync. After a power failure the container is gone, so its layers need no protection.
+                # This file needs no fsync. A power failure also ends the container that uses these layers.
                 hold = self.root / "holds" / quote(name, safe="")
                 _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
@@ -124,8 +124,8 @@ class ImageDirectory:
         )
 
     def release_layers(self, name: str) -> list[Path]:
-        """Stops protecting the layers that ``pin_image_layers`` protected under ``name`` or ``name/…``.
-        Returns the directories that the caller must delete.
+        """Unpins the layers that ``pin_image_layers`` pinned for ``name``, or for any name that starts with
+        ``name/``. Returns the directories of unused layers, which the caller must delete.
         """
         hold = self.root / "holds" / quote(name, safe="")
         if not hold.exists():
@@ -142,7 +142,9 @@ class ImageDirectory:
         return self.layer_path(layer).is_dir()
 
     def layer_omits_parent_dir_entries(self, layer: str) -> bool:
-        """Returns whether the layer's tar archive omitted the entry for some file's parent directory."""
+        """Returns whether the layer's tar archive contains a file, such as ``tmp/a``, without an entry for
+        its directory.
+        """
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
     def move_unpacked_layer_into_store(self, layer: str, unpacked: Path) -> None:
@@ -178,8 +180,9 @@ class ImageDirectory:
 
     @contextmanager
     def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """Yields the download path for a compressed layer. Processes share this path, so that they can resume
-        each other's downloads. If it is in use, yields a private path instead.
+        """Yields the path to download a compressed layer to. All processes use the same path, so that one can
+        resume another's download. If another download has locked that path, yields a path in ``workspace``
+        instead.
         """
         path = self.root / "downloads" / layer_name_from_diff_id(digest)
         try:

@@ -83,6 +83,6 @@ class ImageRootfsProvider(Protocol):
         """
 
     async def release_container_rootfs(self, holder: str) -> None:
-        """Allows the layers held by ``holder`` to be removed. Does nothing for an unknown or already released
-        holder.
+        """Releases the image layers that were kept for the container ID ``holder``, so that they can be
+        removed. Does nothing if the ID is unknown or already released.
         """

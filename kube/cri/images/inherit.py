@@ -60,8 +60,8 @@ class UnpackedImageLayer:
 def get_actual_and_expected_dir_attrs(
     layers: list[UnpackedImageLayer], path: str
 ) -> tuple[Attributes, Attributes] | None:
-    """Returns the attributes that overlayfs shows for a directory, and the attributes that it should have.
-    Returns None if the directory is hidden.
+    """Returns two sets of attributes (owner, mode, xattrs) for a directory: those that overlayfs shows, and
+    those that it should have. Returns None if the directory is not visible in the merged layers.
     """
     found = []
     for layer in layers:
@@ -77,7 +77,9 @@ def get_actual_and_expected_dir_attrs(
 
 
 def fix_directory_attributes(target: str, layers: list[UnpackedImageLayer]) -> int:
-    """Creates the corrected directories in ``target`` and returns their count."""
+    """Finds the image's directories that have the wrong owner, mode or extended attributes, and creates them
+    with the right ones under ``target``. Returns how many were wrong.
+    """
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
         pair = get_actual_and_expected_dir_attrs(layers, path)

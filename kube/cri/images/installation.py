@@ -36,7 +36,7 @@ class LayerProgress(msgspec.Struct, frozen=True):
 
 Watcher = Callable[[LayerProgress], None]
 Fetch = Callable[[int, Path, Received], Awaitable[None]]
-"""Writes the compressed layer with the given index to a file."""
+"""A function that fetches the image layer with the given index and writes it, still compressed, to the given file."""
 
 
 class ImageContents(msgspec.Struct, frozen=True):
@@ -108,8 +108,9 @@ class ImageInstaller:
                 await delete_directories([workspace])
 
     async def _add_layer_fixing_dir_permissions(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Adds a top layer that restores directory owners and modes that are missing from the image's layers
-        (see inherit.py). Returns False if the image needs no such layer.
+        """Adds a top layer that restores the owners and modes of directories. This is needed if a layer
+        contains files but no entry for their directory (see inherit.py). Returns False if the image needs no
+        such layer.
         """
         if self._folder.has_layer(top.name):
             return True

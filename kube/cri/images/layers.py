@@ -47,8 +47,8 @@ async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
 
 
 async def build_directory_attribute_layer(layers: Iterable[Path], target: Path) -> bool:
-    """Builds a layer that restores directory attributes (see inherit.py). Returns whether any directory
-    needed fixing.
+    """Builds an extra image layer that restores the directory owners and modes that upper layers have hidden
+    (see inherit.py). Returns whether any directory needed fixing.
 
     ``layers`` are listed top layer first.
     """

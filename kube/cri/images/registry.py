@@ -57,7 +57,9 @@ class Repository:
 
     @asynccontextmanager
     async def stream_blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
-        """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection breaks."""
+        """Streams a blob, starting at ``offset``. Raises ImageError, or aiohttp.ClientError if the connection
+        breaks.
+        """
         async with await self._try_mirrors_then_registry(
             partial(self._request_content, "blobs", descriptor, offset=offset)
         ) as response:

@@ -147,7 +147,8 @@ class RegistryHTTPClient:
             if form is not None and (
                 response.status < 307 or get_url_origin(following) != get_url_origin(url)
             ):
-                method, form = "GET", None  # drop the form, because it contains a secret
+                # don't send the POST body again, because it contains a refresh token
+                method, form = "GET", None
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")
 

@@ -56,8 +56,8 @@ class ImageStore:
         return _to_cri_image(await self.pull(spec.image, auth))
 
     async def list_images(self) -> tuple[Image, ...]:
-        """Lists the images. Because nodes may share the directory, an image in use on any node is reported as
-        pinned.
+        """Lists the images. Several nodes may share the image directory, so an image is reported as pinned if
+        any of them uses it.
         """
         records = self._load_records().values()
         held = await asyncio.to_thread(self._folder.list_layers_in_use)

@@ -215,7 +215,8 @@ class LayerExtractor:
         """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
         if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
-        path = os.path.realpath(path)  # the path may be a symlink to a directory that this layer lacks
+        # resolve symlinks, whose target directory may be missing from this layer
+        path = os.path.realpath(path)
         parts = path.split("/")
         for end in range(2, len(parts) + 1):
             each = "/".join(parts[:end])

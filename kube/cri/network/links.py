@@ -27,8 +27,8 @@ fi
 
 
 class VethLink(msgspec.Struct, frozen=True):
-    """A veth pair. ``name`` is the interface at the router. ``gateways`` are the router's addresses, one for
-    each entry of ``ips``.
+    """A veth pair that connects a network namespace to the namespace that routes its traffic. ``name`` is the
+    interface on the routing side, and ``gateways`` holds the gateway address for each IP in ``ips``.
 
     ``label`` and the IPs are stored in the interface's alias, so that they can be recovered after a restart.
     """
@@ -66,8 +66,8 @@ LIST_VETH_LINKS_COMMAND: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
 def parse_interface_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
-    """Parses the output of the ``LIST_VETH_LINKS_COMMAND`` command. Returns a map from each interface name to the words of its
-    alias, oldest interface first.
+    """Parses a JSON listing from ``ip link``. Maps each interface name to its alias (``ifalias``), split into
+    words. The oldest interface comes first.
     """
     links = sorted(json.loads(listing or b"[]"), key=lambda link: int(link["ifindex"]))
     return {link["ifname"]: link.get("ifalias", "").split() for link in links}

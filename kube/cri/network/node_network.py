@@ -33,8 +33,10 @@ _LOG: Final = get_logger(__name__)
 
 
 class NodeNetwork:
-    """Connects nodes through a separate network namespace, ``router``. Without root, create each node's
-    ``NodeLinuxNamespaces`` with ``within=router``.
+    """Connects nodes through a separate network namespace, which acts as their router.
+
+    If this process is not root, create each node's ``NodeLinuxNamespaces`` inside that namespace by passing
+    ``within=network.router``.
 
     - ``cidrs``: one node CIDR per IP family.
     - ``other_cidrs``: the pod and Service CIDRs, whose traffic also stays in the cluster.
@@ -64,7 +66,9 @@ class NodeNetwork:
         self._outbound = TCPProxy("outbound", outbound.dial_original_destination)
 
     async def start(self) -> None:
-        """Sets up the router. Raises NodeCommandError if this host does not support it."""
+        """Sets up the network namespace that routes the nodes' traffic. Raises NodeCommandError if this host
+        does not support it.
+        """
         await self.router.start()
         commands = [f"ip addr replace {address} dev lo" for address in self.addresses]
         commands += [
@@ -142,8 +146,8 @@ class NodeNetwork:
         """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
         address or no local node is running. Raises OSError or NodeCommandError.
 
-        The connection starts from a local node, not from ``router``. All routers have the same IP, so replies
-        would reach the wrong process.
+        The connection is made from a local node's network namespace. The ``router`` namespace can't be used:
+        it has the same IP in every process, so replies would reach the wrong process.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:
@@ -171,8 +175,8 @@ class NodeNetwork:
         await self.router.run("ip", "-batch", "-", stdin=_join_commands(commands))
 
     async def listen(self, port: int, kind: int = socket.SOCK_STREAM) -> tuple[socket.socket, ...]:
-        """Opens a port on each of ``addresses`` for nodes and pods to connect to. ``close`` closes the
-        sockets.
+        """Listens on ``port`` at every IP through which nodes and pods reach this process. The sockets are
+        closed when the network is closed.
 
         Raises OSError.
         """
@@ -188,7 +192,9 @@ class NodeNetwork:
         return tuple(opened)
 
     async def _get_interfaces_by_ip(self) -> dict[str, str]:
-        """Returns a map from node IP to the router's interface for it, oldest first."""
+        """Maps each node IP to the veth interface that connects the node to the router namespace. The oldest
+        interface comes first.
+        """
         aliases = links.parse_interface_aliases(await self.router.run(*links.LIST_VETH_LINKS_COMMAND))
         return {ip: name for name, ips in aliases.items() for ip in ips}
 

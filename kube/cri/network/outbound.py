@@ -1,8 +1,8 @@
 """Lets pods and nodes open TCP connections to addresses outside of the cluster.
 
-A network namespace, the router, routes traffic between nodes. It is not connected to the host's network, so
+A separate network namespace acts as the router between nodes. It is not connected to the host's network, so
 the host needs no configuration. The router redirects outbound connections to this process, which proxies
-them. Servers therefore see the host as the client.
+them. External servers therefore see the host as the client.
 """
 
 import asyncio

@@ -38,8 +38,8 @@ END
 """A shell script that points the default route at a veth pair, from which this process reads outbound
 packets.
 
-ARP is off, so that the packets lack the receiving end's MAC address. Otherwise, the kernel would route them a
-second time.
+ARP is off, so that the packets are not addressed to the MAC address of the veth peer. If they were, the
+kernel would accept them there and route them a second time.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""
@@ -59,7 +59,7 @@ class _PacketFlow:
     """The traffic between one client and one server. ``first`` is the flow's first packet."""
 
     def __init__(self, first: Packet) -> None:
-        """Raises OSError if the host socket can't be opened."""
+        """Opens a socket on the host to the packet's destination. Raises OSError."""
         self.first = first
         self.used = 0.0
         self._identifier = crc32(repr(first[:3]).encode()) & 0xFFFF
@@ -108,8 +108,8 @@ class OutboundPacketRelay:
         self._count = 0
 
     def start_relaying(self, links: Iterable[socket.socket]) -> None:
-        """Starts relaying. Takes ownership of ``links``, the router's packet sockets, one for each entry of
-        FAMILIES.
+        """Starts relaying packets. ``links`` are packet sockets in the router's network namespace: first the
+        IPv4 socket, then the IPv6 socket. This object takes ownership of them.
         """
         loop = asyncio.get_running_loop()
         self._links += links

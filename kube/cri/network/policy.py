@@ -35,8 +35,8 @@ _FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = {
     "egress": ("saddr", -1),
     "ingress": ("daddr", 0),
 }
-"""Maps "egress" and "ingress" to (the packet field that holds the local pod's IP, the chain's nftables
-priority).
+"""For each traffic direction, the packet field that holds the local pod's IP, and the priority of the
+nftables chain.
 
 Each direction has its own base chain. A packet that one base chain accepts must still pass the other.
 """
@@ -45,10 +45,10 @@ _MAX_CHAIN_NAME_LENGTH: Final = 200
 
 
 class NetworkPolicyTableBuilder:
-    """Tracks changes to pods, namespaces and policies incrementally. ``build_table`` returns the resulting
-    nftables rules.
+    """Builds the nftables rules for NetworkPolicies, and keeps them up to date as pods, namespaces and
+    policies change.
 
-    A change recomputes only the affected address sets and namespace.
+    A change recomputes only the affected address sets and the rules of the affected namespace.
     """
 
     def __init__(self, node_name: str, families: tuple[Family, ...] = ("ip",)) -> None:

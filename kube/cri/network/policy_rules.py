@@ -58,8 +58,8 @@ def to_network_policy_pod_info(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPo
 
 
 class PeerIPSet(msgspec.Struct, frozen=True):
-    """The IPs of the pods that a NetworkPolicy peer selects. The selector ``namespaces`` applies only if
-    ``namespace`` is empty.
+    """The IPs of the pods that a NetworkPolicy peer selects. The pods come from the named ``namespace``. If
+    that field is empty, they come from all namespaces that match the ``namespaces`` selector.
     """
 
     family: Family

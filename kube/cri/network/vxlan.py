@@ -24,7 +24,7 @@ PORT: Final = 8472
 MAX_VNI: Final = (1 << 24) - 1
 _TUNNEL_ENDPOINT_PATTERN: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
 DEVICE: Final = "hosts"
-"""The router's interface for packets to other hosts."""
+"""The name of the network interface that carries packets to other hosts."""
 _BRIDGE_SETUP_COMMANDS: Final = """\
 link add switch type bridge
 link add {device} address {hardware} mtu {mtu} type veth peer name port mtu {mtu}
@@ -33,12 +33,13 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""``ip`` commands that attach the VXLAN interface to a bridge, to force a new route lookup for each received
-packet. Otherwise, a packet sent from the same host would keep its sender's cached route.
+"""``ip`` commands that attach the VXLAN interface to a bridge. The bridge makes the kernel look up a new
+route for each received packet. Without it, a packet from the same host would keep the route cached by its
+sender.
 """
 _TUNNEL_ROUTE_METRIC: Final = 2000
-"""The metric of tunnel routes. It is high so that direct routes win. After a restart, a local node can
-briefly have both kinds of route.
+"""The metric of VXLAN tunnel routes. It is high so that a direct route wins if a node has both, which can
+happen briefly after a restart.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -111,7 +112,8 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_TUNNEL_ROUTE_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        # Add an "unreachable" route per CIDR, which takes effect once the tunnel route is deleted.
+        # Also add a lower-priority "unreachable" route for each CIDR. It takes over if the route through the
+        # tunnel is deleted.
         changes += map(unreachable_route_command, routes)
         await self._run_network_commands_in_batch("ip", changes)
         with suppress(NodeCommandError):  # some entries may already be deleted

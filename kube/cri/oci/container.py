@@ -118,8 +118,10 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """Kills the container with SIGKILL. In a private PID namespace, killing PID 1 ends all processes. In
-        a shared one, all processes in the container's cgroup are signalled, if it has one.
+        """Kills the container with SIGKILL.
+
+        If the container has its own PID namespace, killing PID 1 ends all of its processes. If it shares a
+        PID namespace and has a cgroup, every process in that cgroup is killed.
         """
         everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)

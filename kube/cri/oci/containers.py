@@ -54,7 +54,7 @@ class ContainerManager:
     """
 
     can_map_files = True
-    """Whether this runtime can map file owners into a container's user namespace."""
+    """Whether this runtime can map the UIDs and GIDs of files into a container's user namespace."""
 
     def __init__(
         self,

@@ -41,9 +41,7 @@ def find_installed_oci_runtimes() -> dict[str, str]:
 
 
 class OciRuntimeCli:
-    """Runs crun or runc. ``containers`` holds a bundle directory for each container, with the spec in
-    ``config.json``.
-    """
+    """Runs crun or runc. The ``containers`` directory holds one OCI bundle for each container."""
 
     def __init__(self, machine: NodeLinuxNamespaces, program: str, containers: Path) -> None:
         self._machine = machine
@@ -86,7 +84,7 @@ class OciRuntimeCli:
     ) -> int:
         """Runs a process in a container and returns its exit code. Cancellation kills the process.
 
-        ``talk`` relays the process's input and output until EOF.
+        The ``talk`` callback receives the running process, and must relay its input and output until EOF.
         """
         with self._temporary_exec_dir(container_id, process) as folder:
             log = folder / "log"
@@ -116,8 +114,8 @@ class OciRuntimeCli:
         process: Mapping[str, Any],
         talk: Callable[[socket, Path], Awaitable[None]],
     ) -> int:
-        """Runs a process with a terminal and returns its exit code. ``talk`` receives a connection to conmon
-        and conmon's control directory.
+        """Runs a process with a terminal in the container and returns its exit code. The callback ``talk`` is
+        given a socket connected to conmon, and the path of conmon's control directory.
         """
         with self._temporary_exec_dir(container_id, process) as folder:
             try:

@@ -43,8 +43,10 @@ class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
 
 
 class HostImageService:
-    """An image service that substitutes the host's files for images that match ``rules``, unless
-    ``has_program(image)`` is true. It delegates all other images to the service ``others``.
+    """An image service that uses the host's file system in place of the images that match ``rules``.
+
+    An image is exempt if the ``has_program`` callback returns true for it. Exempt and unmatched images are
+    delegated to the image service ``others``.
     """
 
     def __init__(
@@ -96,8 +98,8 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a container that runs on the host's files. Prefers the user's
-    active virtualenv, because ``kube`` itself may run in a private pipx one.
+    """Returns the environment variables for a container that uses the host's file system. The user's active
+    virtualenv is preferred to this process's, which may be a private one created by pipx.
     """
     variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)

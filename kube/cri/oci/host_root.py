@@ -79,7 +79,7 @@ class _RootfsBuilder:
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # crun and runc would make only the top mount read-only
+        if self._plan["readonly"]:  # crun and runc would leave the nested mounts writable
             for place in self._overlays:
                 _remount_read_only(place)
         _call_libc(
@@ -110,7 +110,7 @@ class _RootfsBuilder:
         try:
             self._mount_overlay(path)
         except OSError:
-            if not inner:  # without nested mounts, the cause is an unsupported file system type
+            if not inner:  # no nested mounts, so the overlay failed because of the file system type
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():

@@ -42,11 +42,13 @@ cat >config.json
 
 
 _HOST_BINARY_DIRS: Final = ("/bin", "/lib", "/lib64", "/usr")
-"""The host directories with the binaries and libraries that the test container needs."""
+"""The host directories that ``run_test_container`` mounts into its container, to provide binaries and libraries."""
 
 
 class OciNode:
-    """Implements NodeRuntime. Other runtimes reuse it with their own image service and container factory."""
+    """The NodeRuntime that runs containers with crun or runc. Other runtimes reuse it by passing their own
+    ``images`` and ``make_containers``.
+    """
 
     def __init__(
         self,

@@ -37,10 +37,11 @@ def resolve_seccomp_profile(
 
 
 def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR_PROFILES_FILE) -> str:
-    """Returns the name of a container's AppArmor profile, or "" for none. ``known`` is the kernel's list of
-    loaded profiles. Raises RuntimeServiceError.
+    """Returns the name of a container's AppArmor profile, or "" for none. ``known`` is the file in which the
+    kernel lists the loaded profiles. Raises RuntimeServiceError.
 
-    This runtime loads no profiles, so it borrows its default from another container runtime on the host.
+    This runtime loads no profiles itself. Its default is a profile that another container runtime on the host
+    has loaded.
     """
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:

@@ -22,8 +22,10 @@ _SHELL_ASSIGNMENT_PATTERN: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_shell_for_non_utf8_bytes(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps a process spec in a shell command that restores its non-UTF-8 bytes. Returns the spec unchanged
-    if a shell might drop one of its environment variables, such as ``a.b``.
+    """Wraps an OCI process spec in a shell command that restores the non-UTF-8 bytes in its arguments and
+    environment.
+
+    Returns the spec unchanged if an environment variable has a name that a shell might drop, such as ``a.b``.
     """
     if not all(_SHELL_ASSIGNMENT_PATTERN.match(each) for each in process["env"]):
         return process

@@ -60,8 +60,8 @@ def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
 
 
 def load_records(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
-    """Yields each ID in a directory with its record. The record is None if it is missing or has an
-    incompatible format.
+    """Yields (ID, record) for each sandbox or container that has a subdirectory in ``folder``. The record is
+    None if its file is missing or has an incompatible format.
     """
     for each in folder.iterdir():
         try:

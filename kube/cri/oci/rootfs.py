@@ -30,8 +30,10 @@ cd "$0"
 found=$(readlink -f "files/$2")
 case "$found/" in "$(readlink -f files)"/*) [ -e "$found" ] && echo "$found" ;; esac
 """
-"""A script that mounts an image volume and prints its resolved subpath, unless the subpath escapes the image.
-The script adds an empty layer named ``none``, because a read-only overlay needs at least two layers.
+"""A script that mounts an image volume and prints the real path of the requested subpath. It prints nothing
+if the subpath is outside the image.
+
+It adds an empty layer named ``none``, because a read-only overlay needs at least two layers.
 """
 
 
@@ -72,11 +74,11 @@ umount -l "$PWD"
 """A script that builds a container's root file system from the host's files, with one overlay per top-level
 directory.
 
-A directory that contains mounts can't be overlaid in a user namespace, so it is bind-mounted. Writes to it
-change the host's files.
+A directory that contains mounts can't be overlaid in a user namespace, so it is bind-mounted instead. Writes
+to such a directory change the host's files.
 
-Those bind mounts include other containers' root file systems. The script unmounts them, or each new container
-would double the number of mounts.
+The bind mounts also bring along other containers' root file systems. The script unmounts those, because each
+new container would otherwise double the number of mounts.
 """
 
 
@@ -100,8 +102,8 @@ async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Seque
 
 
 def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
-    """Returns the ``userxattr`` mount option if overlayfs runs in a user namespace. Layers unpacked there
-    keep their overlayfs metadata in ``user.*`` extended attributes.
+    """Returns ``,userxattr`` if overlayfs runs in a user namespace, and otherwise "". In a user namespace,
+    image layers keep their overlayfs metadata in ``user.*`` extended attributes.
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
@@ -165,8 +167,8 @@ async def create_missing_mount_sources(machine: NodeLinuxNamespaces, mounts: Ite
 
 
 def _may_be_missing_on_node(machine: NodeLinuxNamespaces, path: str) -> bool:
-    """Returns whether a path may be missing on the node. Paths under /run are checked inside the node,
-    because it does not share /run with the host.
+    """Returns whether a path may be missing on the node. The node has its own /run, so paths under /run are
+    looked up there instead of on the host.
     """
     place = Path(path).resolve()
     return not (machine.to_host_path(place) if place.is_relative_to("/run") else place).exists()

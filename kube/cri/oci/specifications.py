@@ -18,7 +18,9 @@ SPECS_DIR: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL_SPEC_FILE: Final = "original.json"
-"""The file that keeps a container's original process spec when non-UTF-8 bytes force a rewrite."""
+"""If a container's process spec has non-UTF-8 bytes, config.json gets a rewritten version and this file keeps
+the original.
+"""
 
 
 def write_oci_spec(
@@ -45,8 +47,8 @@ def write_oci_spec(
 
 
 def _encode_spec_with_non_utf8_bytes(content: Mapping[str, Any], root: Path) -> bytes:
-    """Encodes a spec that contains non-UTF-8 bytes. If the image has no shell to decode them, they become
-    U+FFFD, as in containerd.
+    """Encodes an OCI spec that contains non-UTF-8 bytes, which JSON can't hold. A shell wrapper restores them
+    in the container. If the image has no shell, they become U+FFFD, as in containerd.
     """
     if image_files.resolve_in_root(root, raw_bytes.SHELL).is_file():
         process = raw_bytes.wrap_in_shell_for_non_utf8_bytes(content.get("process", content))
@@ -56,8 +58,8 @@ def _encode_spec_with_non_utf8_bytes(content: Mapping[str, Any], root: Path) -> 
 
 
 def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str, Any]:
-    """Loads the process spec of a container that an earlier process created. Returns an empty mapping if the
-    node has stopped since then. Raises OSError.
+    """Loads the ``process`` section of the OCI spec of a container that an earlier run of this program
+    created. Returns an empty mapping if the node has stopped since then. Raises OSError.
     """
     link = bundle / CONFIG
     try:
@@ -66,7 +68,7 @@ def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str
         )
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
-    if not link.is_symlink():  # migrate an old-format spec from disk to the tmpfs
+    if not link.is_symlink():  # an older release wrote this spec to disk, so move it to the tmpfs
         link.unlink()
         write_oci_spec(machine, bundle.name, CONFIG, spec, link)
     original = machine.to_host_path(SPECS_DIR / bundle.name / _ORIGINAL_SPEC_FILE)

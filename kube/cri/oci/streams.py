@@ -26,7 +26,7 @@ _STDERR: Final = 3
 
 
 class OciStreams:
-    """Implements StreamingService."""
+    """Provides logs, exec and other streams for containers run by crun or runc. Implements StreamingService."""
 
     def __init__(self, runtime: OciRuntime, clock: Clock) -> None:
         self._runtime = runtime
@@ -131,8 +131,8 @@ async def _write_input(stream: asyncio.StreamWriter, terminal: Terminal) -> None
 async def _relay_conmon_socket(
     client: socket.socket, folder: Path, terminal: Terminal, *, leaves: bool = False
 ) -> None:
-    """Relays between a client and conmon until the process exits. If ``leaves`` is true, it also stops when
-    the client's input closes. ``folder`` holds conmon's control file.
+    """Relays data between a terminal and conmon until the process exits. If ``leaves`` is true, the relay
+    also stops when the terminal's input closes. ``folder`` holds conmon's control file.
     """
     loop = asyncio.get_running_loop()
     client.setblocking(False)
@@ -148,7 +148,7 @@ async def _relay_conmon_socket(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # with no input, write_input would close the container's stdin at once
+        if terminal.has_stdin:  # otherwise write_input would see EOF and close the container's stdin at once
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(forward_resizes(), name="size")

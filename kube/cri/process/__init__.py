@@ -1,6 +1,6 @@
 """The ``process`` runtime, which runs host programs and in-process coroutines as containers.
 
-Images are not pulled. Instead, rules from the cluster's operator map image names to programs
+Images are not pulled. Instead, the cluster's configuration maps image names to programs
 (``kube.cri.programs``). Everything else works as in the ``oci`` runtime: containers have namespaces, limits
 and logs, and support exec.
 """

@@ -28,8 +28,8 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The kubelet's own mounts, which keep their requested paths. All other volumes are moved, so that they can't
-hide a host program.
+"""The mounts that the kubelet itself adds, which keep their paths in the container. All other volumes are
+mounted at a different path than requested, so that they can't cover up a program from the host.
 """
 
 
@@ -95,8 +95,9 @@ class HostProgramContainerManager(ContainerManager):
     def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """Returns the process spec for an exec command, such as a probe. The command is a program on the
-        host, so this raises RuntimeServiceError unless the cluster's owner has allowed it.
+        """Returns the OCI process spec for an exec command, such as a probe. The command would run a program
+        from the host, so this raises RuntimeServiceError unless the cluster's configuration allows that
+        program.
         """
         if self.get_container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
             return super().build_exec_spec(container_id, command, terminal=terminal)
@@ -123,8 +124,8 @@ def build_program_config(
     folder: str,
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """Adapts the container config to run a host program. ``files`` are single-file mounts whose file name
-    must be preserved. Does no I/O.
+    """Returns a container config that runs a program from the host instead of the image's command. ``files``
+    are the mounts of single files, which must keep their file names. Does no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

@@ -1,4 +1,6 @@
-"""The image service of the ``process`` runtime, backed by image rules and the host's files."""
+"""The image service of the ``process`` runtime. It pulls nothing: images are mapped to programs and files on
+the host.
+"""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A node whose containers are programs of its host (see ``kube.cri.node_runtime``)."""
+"""A node runtime that runs programs of the host in place of container images (see ``kube.cri.node_runtime``)."""
 
 from functools import partial
 

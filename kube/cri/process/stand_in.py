@@ -37,8 +37,9 @@ while IFS= read -r line; do
 done
 """,
 )
-"""The container's command, a shell script that reads lines from stdin. Each line starts with a tag: ``o`` for
-stdout, ``e`` for stderr or ``x`` for the exit code.
+"""The shell script that the container runs in place of the real program. It reads lines from stdin, whose
+first character selects an action: ``o`` prints the rest to stdout, ``e`` prints it to stderr, and ``x`` exits
+with it as the exit code.
 """
 
 

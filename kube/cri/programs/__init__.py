@@ -1,5 +1,6 @@
-"""Runs host programs for simulated pods whose image matches a configured rule.
+"""Runs a program on the host in place of a simulated container, if a configured rule matches the container's
+image. Pods can't add such rules.
 
-``rules`` finds the program for an image, ``rewriting`` adapts a pod's arguments to the host, and ``runner``
-starts and stops the programs. Pods can't add rules.
+The ``rules`` module finds the program for an image, ``rewriting`` adapts a pod's arguments to the host, and
+``runner`` starts and stops the programs.
 """

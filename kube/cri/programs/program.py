@@ -61,12 +61,12 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Callbacks for a coroutine that launches a pod's process itself, as the fault injection command ``kube
-    shake`` does.
+    """Callbacks for code that starts a pod's process itself instead of leaving that to the runtime. ``kube
+    shake`` uses them to start the operator under test.
     """
 
     command: Callable[[Sequence[str]], list[str]]
-    """Takes a command, and returns it with the pod's arguments appended. Raises RuntimeServiceError."""
+    """A function that appends the container's arguments to a command. It raises RuntimeServiceError on failure."""
     adopt: Callable[[int], None]
     """Registers the PID of the started process, which must be a session leader."""
     address: Callable[[int], Awaitable[tuple[str, int] | None]]
@@ -74,8 +74,8 @@ class PodProcessLaunchHooks(NamedTuple):
 
 
 class PodProgram:
-    """The argument of a coroutine function that runs as a container, as in ``async def answer(pod:
-    PodProgram)``. It gives access to the pod's environment, ports, files and log.
+    """The object passed to a Python coroutine function that runs in place of a container. It gives access to
+    the pod's environment, ports, files and log.
     """
 
     def __init__(

@@ -128,7 +128,9 @@ def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
 
 
 class _ImageRuleInFile(msgspec.Struct):
-    """A rule as written in a file, where ``run`` is not available."""
+    """An ImageRule as written in a configuration file. It lacks the ``run`` field, because a file can't hold
+    a Python function.
+    """
 
     image: str
     command: list[str] | str = ""

@@ -68,7 +68,9 @@ class ContainerProcessOrTask:
         return port in self._open
 
     def terminate(self) -> None:
-        """Sends SIGTERM, or cancels the coroutine."""
+        """Sends SIGTERM to the container's process. If the container runs as an asyncio task, cancels the
+        task instead.
+        """
         self._signal_process_or_cancel_task(lambda pid: os.kill(pid, signal.SIGTERM))
 
     def kill(self) -> None:
@@ -136,7 +138,9 @@ class HostProgramRunner:
     async def resolve_port(
         self, image: str, pod_uid: str, port: int, program: ContainerProcessOrTask | None
     ) -> tuple[str, int] | None:
-        """Returns the host address for a pod's port, or None if ``program`` is not listening there."""
+        """Returns the address on the host that serves a pod's port. Returns None if the port is not mapped to
+        an address and ``program`` is not listening on it.
+        """
         rule = self.find_image_rule(image)
         if rule is not None and rule.address:
             return rule.target

@@ -30,13 +30,17 @@ from kube.cri.simulated.transcript import ScriptedCommand
 
 PREFIX: Final = "sim.kube-actors.dev/"
 KWOK_USAGE_PREFIX: Final = "kwok.x-k8s.io/usage-"
-"""The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
+"""The prefix of KWOK's usage annotations. They mean the same as this project's ``cpu-usage`` and
+``memory-usage`` annotations.
+"""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""The annotation that lists the containers to fail because a ``strict`` simulation defines no behaviour for
-them. Containers that run a host program are exempt.
+"""A pod annotation that lists the containers for which no simulated behaviour is defined. A ``strict``
+simulation makes them fail, unless they run a host program.
 """
 DEFAULT_RUN_TIME: Final = 1.0
-"""The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
+"""How many seconds a simulated container runs by default if its restartPolicy is not Always. It has to exit
+so that Jobs can complete.
+"""
 STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 

@@ -32,7 +32,9 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
     exists: bool = True
     """If false, every pull fails."""
     pull_time: AnyTime = 0.0
-    """How long a pull takes. With the default of 0, an existing image is already on every node."""
+    """How long a pull takes. With the default of 0, the image counts as already present on every node, unless
+    the ``exists`` field is false.
+    """
     node: str = "*"
     """A pattern for the names of the nodes that the rule applies to. ``*`` matches any text."""
 

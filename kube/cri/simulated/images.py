@@ -30,7 +30,7 @@ as if it were garbage collected.
 
 
 class SimulatedImages:
-    """Implements ImageService."""
+    """An ImageService that only simulates image pulls."""
 
     def __init__(self, clock: Clock, rng: SeededRandom, rules: Sequence[ImageScript] = ()) -> None:
         self._clock = clock

@@ -64,8 +64,10 @@ def simulate_command(
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
 ) -> CommandEffects | None:
-    """Returns the effects of a command, or None if it is not understood. ``variables`` is the container's
-    environment, which is expanded only in shell scripts. ``files`` are the paths that exist in its volumes.
+    """Simulates a simple container command such as ``sleep``. Returns None if the command is not supported.
+
+    ``variables`` is the container's environment, which is expanded only in shell scripts. ``files`` are the
+    paths that exist in the container's volumes.
     """
     if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
         return CommandEffects(inf, 0, ())

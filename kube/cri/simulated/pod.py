@@ -28,7 +28,7 @@ class SimulatedContainer(Struct, eq=False):
     default: ContainerRunBehaviour = ALWAYS
     """The behaviour that the container would have without annotations."""
     memory_limit: int = 0
-    """The limit in bytes, or 0 if unlimited."""
+    """The container's memory limit in bytes, or 0 if unlimited."""
     timer: Timer | None = None
     config: ContainerConfig | None = None
     """The container's config, which is stored only if a host program runs for the container."""
@@ -48,7 +48,9 @@ class SimulatedPod:
         self.annotations = config.annotations
         self.container_names = config.container_names
         self.config: PodSandboxConfig | None = None
-        """The sandbox config, which is stored only if the cluster has rules for host programs."""
+        """The sandbox config. It is kept only if the cluster is configured to run some images as programs on
+        the host.
+        """
         self.containers: list[SimulatedContainer] = []
         self.view: PodStatus | None = None
         """The cached result of `pod_status`; any change clears it."""

@@ -12,7 +12,7 @@ from kube.cri.simulated.runtime import SimulatedRuntime
 
 
 class SimulatedProbes:
-    """Implements ProbeRunner."""
+    """Answers the probes of containers on a simulated node. Implements ProbeRunner."""
 
     def __init__(self, runtime: SimulatedRuntime, clock: Clock) -> None:
         self._runtime = runtime

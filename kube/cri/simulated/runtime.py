@@ -72,7 +72,7 @@ class SimulatedRuntime:
     def __init__(
         self, clock: Clock, after: After, rng: SeededRandom, programs: "HostProgramRunner | None" = None
     ) -> None:
-        """``programs`` runs host programs for the images that match its rules."""
+        """With ``programs``, selected images run as real programs on the host instead of being simulated."""
         self._programs = programs
         self._clock = clock
         self._rng = rng
@@ -136,7 +136,8 @@ class SimulatedRuntime:
             self._get_ip_pool(index).reserve(ip)
         for each, status in containers:
             behaviour = default = self._get_default_behaviour(each)
-            with suppress(RuntimeServiceError):  # a bad annotation is reported at the next start
+            # an invalid annotation is reported when the container next starts
+            with suppress(RuntimeServiceError):
                 behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(

@@ -1,4 +1,6 @@
-"""The value types used in simulated container scripts, with their parsers and their descriptions for error messages."""
+"""The types of the values that configure a simulated container. Each has a parser, and a description for
+error messages.
+"""
 
 import random
 from collections.abc import Callable
@@ -16,8 +18,11 @@ _MAX_QUOTED_LENGTH: Final = 100
 
 
 class AnnotationValueType(Struct, frozen=True):
-    """The value type of a simulation annotation. ``read`` parses the annotation, ``pick`` selects the value
-    for one container start, and ``allowed`` describes the valid values in error messages.
+    """Describes the values of an annotation that controls a simulated container.
+
+    - ``read`` parses the annotation's text.
+    - ``pick`` selects the value for one container start.
+    - ``allowed`` describes the valid values in error messages.
     """
 
     read: Callable[[str], Any]

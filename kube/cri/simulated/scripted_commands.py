@@ -18,8 +18,8 @@ Sleep = Callable[[float], Awaitable[None]]
 async def replay_scripted_command(
     answers: Sequence[ScriptedCommand], command: Sequence[str], terminal: Terminal, sleep: Sleep
 ) -> int:
-    """Replays a command and returns its exit code. An interactive shell reads commands from stdin and replays
-    each of them.
+    """Simulates a command by playing back its predefined output, and returns its exit code. If the command is
+    an interactive shell, each command read from stdin is simulated in the same way.
     """
     steps = find_command_steps(answers, command)
     if steps is not None:

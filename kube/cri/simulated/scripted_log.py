@@ -35,8 +35,10 @@ def build_periodic_log_schedule(text: str, interval: float, times: float) -> Sim
 
 
 class ScriptedLog:
-    """Implements ContainerLog. ``status`` returns the container's status and ``now`` returns the wall-clock
-    time. ``pause`` waits for the given seconds or until the container exits.
+    """The ``ContainerLog`` of a simulated container, whose lines appear on a schedule.
+
+    The callbacks ``status`` and ``now`` return the container's status and the wall-clock time. ``pause``
+    waits for the given seconds or until the container exits.
     """
 
     def __init__(

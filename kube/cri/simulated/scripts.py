@@ -53,11 +53,11 @@ class Script(
     readiness_delay: Durations | None = None
     """The time from the container's start until it is ready, even without a readiness probe."""
     readiness: Outcomes | None = None
-    """Whether the container is ready, even without a readiness probe."""
+    """Whether the container is ready. This setting also applies to containers that have no readiness probe."""
     liveness_fail_after: Durations | None = None
     """The time from the container's start until its liveness probe fails."""
     liveness: Outcomes | None = None
-    """Whether the liveness probe succeeds."""
+    """Whether the simulated container's liveness probe succeeds."""
     startup_delay: Durations | None = None
     """The time from the container's start until its startup probe succeeds."""
     startup: Outcomes | None = None
@@ -77,7 +77,7 @@ class Script(
     log_repeat: Count | None = None
     """How many times the log lines are written: a number or ``forever``."""
     exec: Lines | None = None
-    """A transcript of commands and their output, which answers ``kubectl exec``."""
+    """Sample commands with their output. The simulated container replies to ``kubectl exec`` from this transcript."""
     image_pull_delay: Duration | None = None
     """How long each image pull takes. Setting this also makes the node pull the pod's images, instead of
     treating them as present.
@@ -85,7 +85,9 @@ class Script(
     image_pull_failures: Count | None = None
     """How many image pulls fail before one succeeds: a number or ``forever``."""
     seed: Count | None = None
-    """Makes random values depend only on this seed, the pod and container names, and the number of starts."""
+    """If set, a container's random values depend only on this seed, the pod and container names, and how
+    often the container has started.
+    """
 
     def __post_init__(self) -> None:
         for name, value in asdict(self).items():
@@ -107,7 +109,7 @@ class Script(
 
     @property
     def specified_fields_as_strings(self) -> Mapping[str, str]:
-        """Maps each key that is set to its value as a string."""
+        """The fields that are not None, as strings, keyed by their kebab-case names."""
         return {name.replace("_", "-"): text for name, text in asdict(self).items() if text is not None}
 
 

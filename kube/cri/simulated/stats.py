@@ -13,8 +13,8 @@ def build_sandbox_stats(
     containers: Iterable[tuple[ContainerStatus, ContainerRunBehaviour | None]],
     now: float,
 ) -> PodSandboxStats:
-    """Returns a pod's statistics. ``containers`` holds (status, simulated behaviour) pairs. A container that
-    runs a host program has the behaviour None and reports no usage.
+    """Returns a pod's statistics. ``containers`` holds (status, simulated behaviour) pairs. The behaviour is
+    None for a container that runs a real program on the host, and such a container reports no usage.
     """
     running = [each for each in containers if each[0].state is ContainerState.RUNNING]
     return PodSandboxStats(

@@ -48,7 +48,9 @@ class SimulatedStreams:
         return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
 
     def close_pod_ports(self, pod_uid: str) -> None:
-        """Does nothing. A simulated pod's ports are opened and closed by the host program that runs for it."""
+        """Does nothing, because this class opens no ports. If a host program runs for a simulated pod, that
+        program opens and closes its own ports.
+        """
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         return await asyncio.open_connection(*await self.port_address(pod_uid, port))

@@ -15,14 +15,14 @@ _PHASE: Final = re.compile(r"(.+?)(?:\.\.(.+?))?(?:\s+for\s+(.+))?", re.IGNORECA
 
 
 class Phase(Struct, frozen=True):
-    """One phase in the timeline of a scripted container's resource usage or probe results."""
+    """One phase in the timeline that defines a simulated container's resource usage or probe results."""
 
     value: Any
-    """The value during the phase, or at its start if ``to`` is set."""
+    """The value during this phase. If the ``to`` field is set, this is only the starting value."""
     seconds: float = inf
     """The duration of the phase, in seconds."""
     to: Any = None
-    """If set, the value changes linearly to this one during the phase."""
+    """If set, the value changes linearly from ``value`` to ``to`` during the phase."""
 
     def __str__(self) -> str:
         value = str(self.value).lower() if isinstance(self.value, bool) else str(self.value)
@@ -47,7 +47,7 @@ class NumericTimeline(Struct, frozen=True):
         return _phase_value_at(self.phases[-1], self.phases[-1].seconds)
 
     def integral(self, age: float) -> float:
-        """Returns the integral over the first ``age`` seconds."""
+        """Returns the integral of the timeline's value from time 0 to ``age`` seconds."""
         found = 0.0
         if self.repeats:
             rounds, age = divmod(age, self._period)
@@ -59,7 +59,9 @@ class NumericTimeline(Struct, frozen=True):
         return found + age * _phase_value_at(self.phases[-1], self.phases[-1].seconds) if age > 0 else found
 
     def first_time_above(self, limit: float) -> float:
-        """Returns the age at which the value first exceeds the limit, or infinity if it never does."""
+        """Returns the seconds from the timeline's start until the value first exceeds ``limit``, or infinity
+        if it never does.
+        """
         begin = 0.0
         for phase in self.phases:
             if phase.value > limit:
@@ -90,7 +92,9 @@ def constant_timeline(value: float) -> NumericTimeline:
 
 
 def parse_timeline(text: str, plain: Callable[[str], float]) -> NumericTimeline:
-    """Parses a timeline, using ``plain`` to parse each value. Raises ValueError."""
+    """Parses values over time, such as ``64Mi for 30s, 1Gi``. The function ``plain`` parses each single
+    value. Raises ValueError.
+    """
     parts = [part.strip() for part in text.split(",")]
     repeats = len(parts) > 1 and parts[-1].casefold() == REPEAT
     phases = [_parse_timeline_phase(part, plain) for part in (parts[:-1] if repeats else parts)]

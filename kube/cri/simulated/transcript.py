@@ -75,8 +75,8 @@ def _parse_transcript_line(line: str) -> ScriptedCommandStep:
 def find_command_steps(
     answers: Sequence[ScriptedCommand], command: Sequence[str]
 ) -> tuple[ScriptedCommandStep, ...] | None:
-    """Returns the steps of the first matching entry, or None. ``sh -c COMMAND`` also matches an entry for
-    COMMAND alone.
+    """Returns the simulated steps of the first entry in ``answers`` that matches the command, or None. The
+    command ``sh -c X`` also matches an entry for ``X``.
     """
     texts = [" ".join(command)]
     if is_sh_dash_c_command(command):

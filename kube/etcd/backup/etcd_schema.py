@@ -51,7 +51,7 @@ _TOMBSTONE: Final = b"t"
 _UINT64_LAYOUT: Final = Layout(">Q")
 _MAX_INT64: Final = (1 << 63) - 1
 _SORT_BATCH_SIZE: Final = 2048
-"""How many elements to sort before yielding to the caller."""
+"""A long list is sorted in chunks of this size, so that other work can run between chunks."""
 
 _T = TypeVar("_T")
 
@@ -93,7 +93,9 @@ class _InMemoryBucket:
 
 
 class _KeyBucket:
-    """The ``key`` bucket, which holds every version in revision order. Changes within one revision keep their order."""
+    """The bbolt bucket named ``key``, in which etcd stores every version of every key, ordered by revision.
+    Changes within one revision keep their order.
+    """
 
     name = KEY
 
@@ -146,7 +148,10 @@ class _LeaseBucket:
 def build_buckets(
     snapshot: Snapshot, state: StateSnapshot
 ) -> Generator[None, None, tuple[BucketToWrite, ...]]:
-    """Returns etcd's buckets for a snapshot and its ``state``, sorted by name. Yields periodically while sorting."""
+    """Returns the buckets of etcd's bbolt database for a snapshot, sorted by name.
+
+    This generator yields periodically while it sorts keys and leases, so that the caller can run other work.
+    """
     bases = yield from sort_incrementally(state.kv.bases, attrgetter("mod_revision", "key"))
     leases = yield from sort_incrementally(state.leases, lambda lease: lease.id % (1 << 64))
     return (
@@ -207,7 +212,7 @@ def _encode_conf_state(conf: ConfState) -> bytes:
 
 
 def _encode_member(member: MemberInfo) -> bytes:
-    """Encodes ``membership.Member`` as JSON, the way Go does."""
+    """Encodes a member as JSON, in the format of etcd's Go type ``membership.Member``."""
     found: dict[str, object] = {"id": member.id, "peerURLs": member.peer_urls}
     if member.is_learner:
         found["isLearner"] = True

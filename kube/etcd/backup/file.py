@@ -28,7 +28,9 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""A bbolt file's size is a multiple of this. etcd's tools treat 32 extra bytes at the end as a SHA-256 digest."""
+"""The size of a bbolt file is a multiple of this. If a backup is 32 bytes longer than such a multiple, those
+last bytes are its SHA-256 digest.
+"""
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20

@@ -9,7 +9,7 @@ Fields = dict[int, protowire.Value]
 """Maps each field number to its last value. Integers are unsigned."""
 
 varint = memoize(1 << 10)(protowire.encode_varint)
-"""Memoized, because the same lengths, versions and revisions occur repeatedly."""
+"""Encodes a protobuf varint. It is memoized, because the same lengths, versions and revisions occur repeatedly."""
 
 
 def varint_size(number: int) -> int:
@@ -23,7 +23,7 @@ def encode_int_field(field: int, number: int) -> bytes:
 
 
 def decode_protobuf_fields(data: bytes) -> Fields:
-    """Raises WireError if the data is malformed."""
+    """Returns a protobuf message's values by field number. Raises WireError if the data is malformed."""
     return dict(protowire.iter_fields(data))
 
 
@@ -36,7 +36,7 @@ def get_int_field(fields: Fields, field: int) -> int:
 
 
 def get_bytes_field(fields: Fields, field: int) -> bytes:
-    """Raises WireError when the field is a number."""
+    """Returns a protobuf bytes field, or b"" if it is absent. Raises WireError if the field holds an integer."""
     found = fields.get(field, b"")
     if isinstance(found, int):
         raise WireError(f"field {field} is not a byte string")

@@ -47,14 +47,16 @@ _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 log = get_logger(__name__)
 
 MAX_READS: Final = 8
-"""The maximum number of concurrent requests for the current revision."""
+"""The maximum number of concurrent requests that ask etcd for its current revision."""
 _RETRY: Final = Backoff(initial=0.05, cap=0.5)
 RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLeaderError, LearnerError)
 """Errors after which a retry may succeed, on another member or later on the same one."""
 _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
 _REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""The linearizable methods. Their responses never have an older revision than the client saw before the request."""
+"""The gRPC methods that are linearizable. The revision in their responses is at least as high as any that the
+client saw before the request.
+"""
 
 
 class EtcdClient:

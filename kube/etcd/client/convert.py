@@ -42,9 +42,10 @@ Message: TypeAlias = Any
 
 
 class EtcdMessageConverter:
-    """Converts requests and results to and from protobuf messages, adding and stripping the key ``prefix``.
+    """Converts requests and results to and from etcd's protobuf messages. ``prefix`` is added to outgoing
+    keys and stripped from incoming keys.
 
-    - ``scope``: the (key, range_end) pair that covers the whole prefix.
+    - ``scope``: the (key, range_end) pair that covers all keys with the prefix.
     - ``pulse``: a dummy key that the client writes to advance the revision of idle watches.
     """
 
@@ -58,8 +59,8 @@ class EtcdMessageConverter:
     # ---- keys
 
     def add_prefix_to_key(self, key: bytes) -> bytes:
-        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect behind
-        the prefix.
+        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would no longer
+        reject it once it has a prefix.
         """
         if not self._cut:
             return key

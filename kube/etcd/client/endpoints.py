@@ -33,7 +33,7 @@ _OPTIONS: Final = (
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.enable_http_proxy", 0),  # grpc would use a proxy even for localhost
-    ("grpc.use_local_subchannel_pool", 1),  # each store has its own connections
+    ("grpc.use_local_subchannel_pool", 1),  # don't share connections with other gRPC channels in this process
 )
 
 
@@ -43,7 +43,7 @@ _SETTLE_SECONDS: Final = 0.2
 
 
 class Endpoint:
-    """The connection to one member. ``retry_at`` is the monotonic time at which its back-off ends."""
+    """The connection to one etcd member. After a failure, it backs off until the monotonic time ``retry_at``."""
 
     def __init__(self, address: str, channel: grpc.aio.Channel) -> None:
         self.address = address
@@ -131,10 +131,10 @@ class EndpointPool:
 
 
 async def _wait_for_grpc_tasks() -> None:
-    """Waits for grpc's internal status tasks, which finish shortly after their calls.
+    """Waits for grpc's internal tasks that fetch the status of each call. They finish shortly after the call.
 
-    grpc does not reveal which client a task belongs to. This method therefore waits for the tasks of all
-    clients, up to a timeout.
+    grpc does not reveal which client a task belongs to, so this waits for the tasks of all clients, up to a
+    timeout.
     """
     waiting = [
         task

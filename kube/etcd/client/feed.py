@@ -24,7 +24,9 @@ log = get_logger(__name__)
 
 
 class SharedFeedWatch(Subscription):
-    """A watch on the feed. ``joined`` is true once it has caught up with the feed's position."""
+    """A watch that gets its events from the client's shared etcd watch stream. ``joined`` is true once the
+    watch has caught up with that stream.
+    """
 
     def __init__(
         self,
@@ -43,7 +45,9 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision at which to send this watch a progress notification, or 0 if none was requested."""
+        """The revision that this watch must reach before it gets the progress notification it requested, or 0
+        if it requested none.
+        """
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
@@ -70,7 +74,9 @@ class SharedFeedWatch(Subscription):
             log.exception("the receiver of a watch failed, so the watch was ended", key=self.key)
 
     def end_with_error(self, error: StoreError) -> None:
-        """Ends the watch with ``error``, which is sent to its sink as the last batch or raised from ``next``."""
+        """Ends the watch with ``error``. A watch with a sink gets the error as its last batch. Otherwise, the
+        stream's ``next`` method raises it.
+        """
         try:
             self.close(error)
         except Exception:
@@ -174,7 +180,7 @@ class WatchEventFeed:
             self._recent_after = oldest.kv.mod_revision
 
     def request_progress(self, subscription: SharedFeedWatch, target: int) -> None:
-        """Sends a progress notification as soon as the watch has reached ``target``."""
+        """Sends the subscription a progress notification as soon as it has reached the revision ``target``."""
         if subscription.joined and self.position >= target:
             self._clear_progress_request(subscription)
             # As in etcd, a watch that starts at a future revision gets no progress notification.

@@ -225,11 +225,13 @@ class Etcd3Store(RangeReader):
             call.cancel()
 
     async def status(self) -> StoreStatus:
-        """Returns the status of the member that responds. Both size fields hold etcd's in-use size, and
-        ``compact_revision`` is the latest one known to this client.
+        """Returns the status of whichever etcd member responds.
 
-        Some etcd versions deny non-root users the member list and sizes. The responding member is then
-        reported as the leader and only member.
+        ``db_size`` and ``db_size_in_use`` both hold etcd's in-use size. ``compact_revision`` is the latest
+        one known to this client.
+
+        Some etcd versions show the member list and sizes only to root. For other users, the responding member
+        is reported as the leader and only member.
         """
         client = self._client
         key, range_end = self._convert.scope
@@ -286,7 +288,9 @@ def _flatten_ops(txn: Txn) -> Iterator[Op]:
 
 
 def _first_duplicate_key(puts: Sequence[Put]) -> bytes:
-    """Returns the first key that is put more than once. If there are no duplicates, returns the first key."""
+    """Returns the first key that occurs more than once in ``puts``, or the key of the first put if there are
+    no duplicates.
+    """
     seen: dict[bytes, None] = {}
     for put in puts:
         if put.key in seen:

@@ -1,12 +1,12 @@
 """A single etcd watch that survives reconnects. It yields every change in a key range in order, and never
 splits the events of one revision.
 
-After a disconnect, it resumes on another member after the last complete revision. Progress notifications are
-not trusted for this, because before etcd 3.4.31 and 3.5.13 they could overtake events (etcd issues 15220,
-17507).
+After a disconnect, it connects to another member and resumes after the last revision that it fully received.
+It does not resume from a progress notification, because before etcd 3.4.31 and 3.5.13 those could overtake
+events (etcd issues 15220, 17507).
 
-A watch for future events only is created without a start revision. An explicit revision could be compacted
-right away, which would cancel the watch.
+If only future events are wanted, the watch is created without a start revision. An explicit revision could be
+compacted right away, which would cancel the watch.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ log = get_logger(__name__)
 class WatchCursor(Struct):
     """The position of a watch.
 
-    - ``next_revision``: older events are dropped.
+    - ``next_revision``: the first revision still to deliver. Older events are dropped.
     - ``is_live``: start at etcd's current revision, without history. Cleared once the watch is established.
     - ``error``: the error that ended the last gRPC stream, if any.
     """
@@ -54,8 +54,8 @@ async def watch_with_reconnect(
     """Yields lists of etcd event messages, starting at ``following.next_revision``. A revision's events are
     never split across lists.
 
-    If ``following.is_live`` is set, an empty list is yielded as soon as the watch is established. From then
-    on, compaction can't cause lost events unless the stream breaks.
+    If ``following.is_live`` is set, the watch starts at etcd's current revision and yields an empty list once
+    it is established. After that, compaction can cause lost events only if the stream breaks.
 
     Never returns. Raises AccessDeniedError or CompactedError.
     """

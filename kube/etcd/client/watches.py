@@ -24,16 +24,14 @@ from kube.store.subscriptions import Subscription, create_stream
 SWEEP_INTERVAL = 0.5
 """The interval in seconds between checks for idle watches."""
 PROGRESS_SWEEPS = 19
-"""A watch with progress_notify gets a progress notification after it has been idle for this many
-``SWEEP_INTERVAL`` intervals.
-"""
+"""A watch with progress_notify gets a progress notification after this many consecutive checks have found it idle."""
 FORCE_PROGRESS_DELAY = 0.02
 """How many seconds a progress request waits for an event before the client writes a dummy key. The write
 produces an event, which advances the watch to etcd's current revision.
 """
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""Replaces ``FORCE_PROGRESS_DELAY`` for a client without a key prefix. It can wait longer, because every etcd
-revision sends it an event.
+"""Used instead of ``FORCE_PROGRESS_DELAY`` if the client has no key prefix. Such a client receives an event
+for every etcd revision, so it can afford to wait longer.
 """
 
 log = get_logger(__name__)
@@ -51,9 +49,11 @@ class WatchManager:
         self._tasks = TaskOwner("etcd3", on_error=self._on_task_error)
         self._feeds: dict[bool, WatchEventFeed] = {}
         self._opening: dict[bool, asyncio.Future[StoreError | None]] = {}
-        """Futures for the feeds that are still opening. Each resolves to an error or None, and never raises."""
+        """A future for each etcd watch stream that is still opening, keyed by ``prev_kv``. Each resolves to
+        an error or None, and never raises.
+        """
         self._readers: dict[bool, asyncio.Task[None]] = {}
-        """The tasks that read the feeds."""
+        """The tasks that read the shared etcd watch streams, keyed by whether the stream has ``prev_kv``."""
         self._closed = False
         self._nudging = False
         self._sweeping = False
@@ -72,10 +72,10 @@ class WatchManager:
         sink: WatchSink | None,
     ) -> WatchStream:
         """Starts a watch, and returns once the shared watch stream to etcd is open. The watch receives every
-        later write, even if etcd compacts that revision immediately.
+        later write, even if etcd compacts the write's revision immediately.
 
-        If ``start_revision`` is in the past, the older events are read after this call returns. As in etcd, a
-        compaction may interrupt that read. Raises StoreError if etcd is unavailable.
+        If ``start_revision`` is in the past, the older events are read after this call returns, and a
+        compaction may interrupt reading them. Raises StoreError if etcd is unavailable.
         """
         subscription = SharedFeedWatch(
             key,
@@ -101,8 +101,10 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the shared etcd watch stream, opening it at revision ``now`` or later if needed. If this
-        call is cancelled, the periodic cleanup closes the unused stream.
+        """Returns the shared etcd watch stream. If no stream is open, opens one that starts at revision
+        ``now`` or later.
+
+        If this call is cancelled, a periodic cleanup task closes the unused stream.
         """
         while True:
             if self._closed:
@@ -189,7 +191,9 @@ class WatchManager:
         return [convert.to_event(event) for event in batch if not convert.prefix or event.kv.key != pulse]
 
     def _close_feed(self, feed: WatchEventFeed, error: StoreError) -> None:
-        """Ends every watch of the feed with ``error``. The next watch opens a new feed."""
+        """Closes a shared etcd watch stream (``feed``), and ends all of its watches with ``error``. The next
+        watch opens a new stream.
+        """
         for flag, each in tuple(self._feeds.items()):
             if each is feed:
                 del self._feeds[flag], self._readers[flag]
@@ -218,7 +222,7 @@ class WatchManager:
             reader.cancel()
         self._close_all_feeds(UnexpectedError("INTERNAL", str(exception)))
 
-    # ---- progress
+    # ---- watch progress notifications
 
     def _request_progress(self, subscription: SharedFeedWatch) -> None:
         if subscription.feed is None or self._closed:
@@ -231,8 +235,8 @@ class WatchManager:
     async def _force_progress_notification(self) -> None:
         """Writes a dummy key to produce an event for watches that are waiting for a progress notification.
 
-        Otherwise, they might never reach etcd's newest revision, which may be compacted or may affect only
-        keys outside the prefix.
+        Without it, a watch might never reach etcd's newest revision: that revision may have been compacted,
+        or may change only keys outside this client's prefix.
         """
         everywhere = not self._convert.prefix
         try:

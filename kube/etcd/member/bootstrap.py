@@ -33,8 +33,8 @@ _decode_members = msgspec.msgpack.Decoder(MembersResponse).decode
 
 
 class MemberBootstrapState(msgspec.Struct, frozen=True):
-    """The IDs and first snapshot of a starting member. In a new store, the snapshot holds the member list. A
-    member that joins an existing store starts with an empty snapshot.
+    """The IDs and the initial Raft snapshot with which a member starts. The snapshot holds the member list if
+    the store is new, and is empty if the member joins an existing store.
     """
 
     cluster_id: int
@@ -103,10 +103,10 @@ class MemberTableClient:
     async def fetch_matching_members(
         self, urls: Iterable[str], wanted: Callable[[MembersResponse], bool]
     ) -> MembersResponse | None:
-        """Returns the first response that satisfies ``wanted``, or else the last response. Returns None if no
-        member responds.
+        """Asks each URL for the member list, and returns the first response for which ``wanted`` is true. If
+        there is no such response, returns the last one, or None if no member responds.
 
-        Several members are tried, because a lagging member may have an outdated table.
+        Several members are tried, because a lagging member may have an outdated list.
         """
         found: MembersResponse | None = None
         for url in urls:
@@ -184,8 +184,10 @@ async def announce_member_incarnation(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Sends all peers a random number that identifies this start of an in-memory member, and waits until they
-    have recorded it. Raises BootstrapError if a peer remembers an earlier start.
+    """Detects whether this member has run before and lost its in-memory data. If so, raises BootstrapError.
+
+    The member sends every peer a random number and waits until each has recorded it. A peer that already has
+    a different number has seen an earlier run.
 
     ``waiting`` is called once with the URL of each peer that is not responding yet.
     """

@@ -20,7 +20,9 @@ from kube.store.raft.raft import ProposalDroppedError
 from kube.store.raft.rawnode import RawNode
 
 MAX_FORWARD_BYTES = 1 << 20
-"""The approximate maximum size of a batch in bytes. A single proposal may be larger."""
+"""The approximate size limit in bytes for a batch of proposals forwarded to the leader. A single proposal may
+exceed it.
+"""
 
 
 class _ProposalBatch(msgspec.Struct, frozen=True):
@@ -105,8 +107,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # If a snapshot overtook the leader's response, some of these proposals may already be applied. Their
-        # results are unknown, so fail them.
+        # If a snapshot arrived before the leader's response, it may already include some of these proposals.
+        # Their results are unknown, so fail them.
         self._proposals.fail_proposals_up_to_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

@@ -14,8 +14,8 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a read index. It times out when the count of periodic timeout checks reaches
-    ``last_sweep``.
+    """A read that is waiting for a Raft read index. Timeouts are checked periodically, and ``last_sweep`` is
+    the number of the check at which this read times out.
     """
 
     future: "asyncio.Future[Member]"
@@ -23,7 +23,9 @@ class _PendingRead(msgspec.Struct, eq=False):
 
 
 class LinearizableReads:
-    """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's mailbox."""
+    """Batches linearizable reads, so that several share one Raft ReadIndex request. The ``ask`` callback
+    takes a request ID and submits that request to the local member.
+    """
 
     def __init__(self, ask: Callable[[int], bool], first_context: int) -> None:
         """``first_context`` is the ID of the first request. It should be random, so that IDs from before a
@@ -43,9 +45,9 @@ class LinearizableReads:
 
     async def wait_for_read_index(self, sweeps: int) -> Member:
         """Waits until the local member has applied all previously acknowledged writes, and returns that
-        Member. Don't store it, because it may be replaced later.
+        Member. Don't keep the result, because the Member may be replaced later.
 
-        The wait times out after ``sweeps`` calls to ``retry_or_fail_timed_out_reads``. Raises the error
+        ``sweeps`` is the timeout, counted in calls to ``retry_or_fail_timed_out_reads``. Raises the error
         passed to that method or to ``fail_all``.
         """
         loop = asyncio.get_running_loop()
@@ -53,7 +55,8 @@ class LinearizableReads:
         self._waiting.append(reader)
         if not self._asked and not self._scheduled:
             self._scheduled = True
-            loop.call_soon(self._start_next_read_batch)  # let reads in this loop iteration share the request
+            # reads in this loop iteration share one read index request
+            loop.call_soon(self._start_next_read_batch)
         return await reader.future
 
     def _start_next_read_batch(self) -> None:
@@ -70,7 +73,7 @@ class LinearizableReads:
 
     def on_read_index_ready(self, context: int, member: Member) -> None:
         if context != self._context:
-            return  # a response to an earlier request
+            return  # ignore a late response to an earlier ReadIndex request
         asked, self._asked = self._asked, []
         for reader in asked:
             if not reader.future.done():
@@ -83,7 +86,7 @@ class LinearizableReads:
             self._request_read_index()
 
     def retry_or_fail_timed_out_reads(self, error: Callable[[], StoreError]) -> None:
-        """Resends a request that seems lost, and fails reads that have timed out."""
+        """Fails the reads that have timed out, and resends the pending read index request if it seems lost."""
         self._sweep += 1
         for reader in (*self._asked, *self._waiting):
             if reader.last_sweep <= self._sweep and not reader.future.done():

@@ -1,4 +1,4 @@
-"""Detects a member that is started with another member's name and address, and refuses to start it."""
+"""Refuses to start a store member if its data directory belongs to one member, but its name and address to another."""
 
 from contextlib import suppress
 
@@ -11,7 +11,9 @@ from kube.store.requests import MemberAttributes
 
 
 def load_member_table(storage: StableStorage) -> MemberTable:
-    """Returns the member table as of the last committed entry in storage. It may be outdated."""
+    """Reconstructs the list of cluster members from the snapshot and the committed entries in storage. It may
+    be outdated.
+    """
     snapshot = storage.snapshot()
     table = MemberTable(getattr(snapshot.data, "members", ()), getattr(snapshot.data, "removed_members", ()))
     last = min(storage.hard_state.commit, storage.last_index())
@@ -25,8 +27,10 @@ def load_member_table(storage: StableStorage) -> MemberTable:
 
 
 def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
-    """Raises BootstrapError if the ``name`` and peer ``urls`` given for ``member`` belong to another member.
-    If that member has no name yet, only the URLs are compared. etcd has no such check.
+    """Raises BootstrapError if the data directory of ``member`` is started with the ``name`` and peer
+    ``urls`` of a different member.
+
+    A member that has no name yet is recognized by its URLs alone. etcd has no such check.
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:

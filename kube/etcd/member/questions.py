@@ -1,4 +1,4 @@
-"""Requests to other members, for leader-only operations and key space hashes."""
+"""Sends requests to other etcd members, to run an operation on the leader or to get a hash of a member's data."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,9 +11,9 @@ class PeerRequestClient:
     """Sends requests to other members and matches their responses."""
 
     def __init__(self, member: int, say: Callable[[Question], bool], first_number: int) -> None:
-        """``say`` sends a message, and returns False if the message was dropped. ``first_number`` is the
-        first request number. It should be random, so that request numbers from before a restart are not
-        reused.
+        """``say`` is a function that sends a message and returns False if it was dropped. Requests are
+        numbered upwards from ``first_number``, which should be random so that numbers are not reused after a
+        restart.
         """
         self._member = member
         self._send_message = say

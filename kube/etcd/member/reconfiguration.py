@@ -70,7 +70,9 @@ class StandaloneStore(LocalStore):
         return info
 
     async def remove_member(self, member: int) -> None:
-        """Raises MemberNotFoundError, NotEnoughStartedMembersError, UnhealthyClusterError."""
+        """Removes a member from the cluster. Raises MemberNotFoundError, NotEnoughStartedMembersError or
+        UnhealthyClusterError.
+        """
         change = _build_conf_change(ConfChangeType.REMOVE_NODE, member)
         table = await self._validate_change(change)
         if self._strict and not table.get(member).is_learner:
@@ -82,7 +84,7 @@ class StandaloneStore(LocalStore):
         await self._propose_change(change)
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:
-        """Raises BadMemberURLsError, MemberNotFoundError, PeerURLExistsError."""
+        """Changes a member's peer URLs. Raises BadMemberURLsError, MemberNotFoundError or PeerURLExistsError."""
         info = MemberInfo(member, peer_urls=validate_member_urls(peer_urls))
         change = _build_conf_change(ConfChangeType.UPDATE_NODE, member, info)
         await self._validate_change(change)

@@ -90,8 +90,8 @@ class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
 def initial_snapshot(table: MemberTable) -> Snapshot:
     """Returns the snapshot that every member of a new store starts with. It holds the initial member list.
 
-    The log begins at index 2, which forces the leader to send new members a snapshot and with it the member
-    list.
+    The snapshot takes the place of log entry 1. A member that joins later can therefore catch up only through
+    a snapshot, which gives it the member list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -187,7 +187,7 @@ class MemberClientRequestHandler(StoreFrontend):
     def _put_in_member_mailbox(
         self, wanted: PendingProposal | QueuedReadIndexRequest | QueuedConfChangeProposal
     ) -> bool:
-        """Put an input into the member's mailbox."""
+        """Queues a request for the local Raft member. Returns False if it could not be queued."""
         return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # the member's handler also accepts this request type
 
     @property
@@ -376,7 +376,7 @@ class MemberClientRequestHandler(StoreFrontend):
         return self._put_in_member_mailbox(QueuedReadIndexRequest(context))
 
     def _handle_read_index_request(self, wanted: QueuedReadIndexRequest) -> None:
-        # If there is no leader, the request is sent again once there is one.
+        # If there is currently no leader, this request is retried once a leader is elected.
         self._member.node.read_index(wanted.context)
 
     # ---- leader-only operations
@@ -388,17 +388,21 @@ class MemberClientRequestHandler(StoreFrontend):
         return float(await self._call_leader(LeaseRemaining(lease)))
 
     async def promote_learner(self, member: int) -> None:
-        """Raises the errors of ``StandaloneStore.promote_member``."""
+        """Asks the leader to promote a learner to a voter. Raises the same errors as
+        ``StandaloneStore.promote_member``.
+        """
         members = (await self.wait_for_readable_member()).machine.members.members
         was_learner = any(each.id == member and each.is_learner for each in members)
         try:
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # for a former learner, the error means that an earlier attempt succeeded
+                raise  # if the member was a learner, an earlier attempt has already promoted it
 
     async def _call_leader(self, ask: Ask) -> float | int:
-        """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""
+        """Sends a request to the leader, retrying until the timeout. Every type of request sent this way is
+        safe to repeat.
+        """
         last_sweep = self._sweeps + self._timeout_sweeps
         while True:
             leader = self._raft_leader
@@ -488,7 +492,11 @@ class MemberClientRequestHandler(StoreFrontend):
         return made
 
     async def _promote_learner_as_leader(self, learner: int) -> None:
-        """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedMembersError."""
+        """Promotes a learner to a voter. Runs on the leader.
+
+        Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError or
+        NotEnoughStartedMembersError.
+        """
         member = self._member
         change = ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, learner),))
         member.machine.members.validate_change(change)

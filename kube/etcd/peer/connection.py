@@ -104,7 +104,7 @@ class Connection(asyncio.Protocol):
             self._ended.set_result(None)
         self._owner.on_close(self, why)
 
-    # ---- methods for the owner
+    # ---- methods that the ConnectionEventHandler calls
 
     @property
     def is_open(self) -> bool:
@@ -116,7 +116,7 @@ class Connection(asyncio.Protocol):
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def allow_large_frames(self) -> None:
-        """Allow frames of full size, because the peer has identified itself."""
+        """Raises the frame size limit to ``MAX_FRAME_BYTES``. Call this once the peer has identified itself."""
         self._decoder.limit = MAX_FRAME_BYTES
 
     def send(self, kind: FrameKind, payload: bytes = b"") -> None:

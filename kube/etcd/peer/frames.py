@@ -43,7 +43,7 @@ class FrameError(Exception):
 
 
 def encode_frame(kind: FrameKind, payload: bytes = b"") -> bytes:
-    """Raises ValueError for a payload over ``MAX_FRAME_BYTES``."""
+    """Returns the payload with a frame header. Raises ValueError if the payload exceeds ``MAX_FRAME_BYTES``."""
     if len(payload) > MAX_FRAME_BYTES:
         raise ValueError(f"a frame of {len(payload)} bytes exceeds the limit of {MAX_FRAME_BYTES}")
     crc = zlib.crc32(payload, zlib.crc32(bytes((kind,))))

@@ -13,8 +13,8 @@ class PeerConnectionPurpose(Enum):
     MESSAGES = "messages"
     SNAPSHOT = "snapshot"
     MEMBERS = "members"
-    """Requests the member table. This needs only a valid certificate and no member ID, because a new member
-    has no ID yet.
+    """The connection asks for the list of members. A valid certificate is enough for this, because a joining
+    member has no ID yet.
     """
 
 
@@ -58,9 +58,10 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a request for the member list.
 
-    ``known`` is the first ``Hello.incarnation`` that the responder received from the requester. A mismatch
-    tells the requester that it has run before. The value is 0 if the responder has restarted and may have
-    forgotten it.
+    A member without a data directory sends a new random number (``Hello.incarnation``) at each start.
+    ``known`` is the first such number that the responder received from the requester, so a mismatch shows
+    that the requester has run before. It is 0 if the responder has restarted and may have forgotten the
+    number.
     """
 
     cluster: int
@@ -81,8 +82,8 @@ class PeerHandshakePolicy(msgspec.Struct, frozen=True):
     def check_hello(self, hello: Hello) -> HandshakeRejection | None:
         """Returns the reason to reject the connection, or None.
 
-        An unknown sender is accepted if it has applied more of the log than this member. This member may
-        simply not have received the entry that adds the sender yet.
+        An unknown sender is accepted if it has applied more of the Raft log than this member, because the
+        entry that adds the sender may not have arrived here yet.
         """
         if hello.channel is PeerConnectionPurpose.MEMBERS and not hello.cluster:
             return None

@@ -27,7 +27,7 @@ _decode_refusal = msgspec.msgpack.Decoder(HandshakeRejection).decode
 
 
 def decode_rejection(payload: bytes) -> HandshakeRejection:
-    """Raises CodecError if the payload is malformed."""
+    """Decodes a peer's rejection of the handshake. Raises CodecError if the payload is malformed."""
     try:
         return _decode_refusal(payload)
     except msgspec.DecodeError as error:

@@ -1,10 +1,11 @@
 """Defines the non-Raft messages between members, and the wire encoding of all peer messages.
 
-A follower sends its clients' proposals to the leader in a ``Forward`` message. The leader responds with the
-log index of the first proposal. That response arrives before the log entries do, so the follower knows which
-entry belongs to which client.
+A follower forwards its clients' writes to the leader in a ``Forward`` message. The leader responds with the
+log index of the first write, before it sends the log entries. The follower can therefore match each entry to
+its client.
 
-Requests that only the leader can serve (lease times and promotions) are sent in a ``Question`` message.
+Requests that only the leader can serve, such as reading a lease's TTL or promoting a learner, are sent in a
+``Question`` message.
 """
 
 import operator
@@ -55,9 +56,10 @@ class Forward(_Addressed, frozen=True, tag=True):
 
 
 class Forwarded(_Addressed, frozen=True, tag=True):
-    """The response to a Forward. The leader appended the proposals to its log, starting at index ``first``.
+    """The leader's response to proposals that a follower has forwarded. ``first`` is the log index of the
+    first proposal, or 0 if the leader rejected them.
 
-    If the leader rejected the proposals, ``first`` is 0. ``error`` is set if a retry would not help.
+    ``error`` is set if a retry would not help.
     """
 
     number: int

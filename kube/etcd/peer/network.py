@@ -22,9 +22,9 @@ NonRaftMessage: TypeAlias = Forward | Forwarded | Question | Answer
 
 
 class PeerNetwork(Transport, Protocol):
-    """A Transport that delivers messages between two members in order for as long as their connection lasts.
+    """A Transport between store members. Messages on one connection are delivered in order.
 
-    In addition to Raft messages, an inbox receives ``NonRaftMessage`` and PeerDisconnected.
+    Besides Raft messages, a member also receives ``NonRaftMessage`` and ``PeerDisconnected`` messages.
     """
 
     def send_message(self, message: NonRaftMessage) -> bool:

@@ -64,10 +64,11 @@ class TCPNetwork:
         removed: Callable[[], None] = lambda: None,
         fresh: bool = False,
     ) -> None:
-        """Must be called on a running event loop. Raises AddressError for bad files in ``tls``.
+        """Must be called on a running event loop. Raises AddressError if the ``tls`` files are unusable.
 
-        ``applied`` returns the state machine's applied index. ``removed`` is called when a peer reports that
-        this member was removed from the cluster. ``fresh`` is true if this member has never run before.
+        - ``applied``: returns the index of the last applied log entry.
+        - ``removed``: is called when a peer reports that this member was removed from the cluster.
+        - ``fresh``: true if this member has never run before.
         """
         self.cluster = cluster
         self.member = member
@@ -246,8 +247,8 @@ class TCPNetwork:
             older.connection.abort("the member opened a newer one")
             self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # Connect to the peer even though it is not in the member table yet. It may be the leader, which
-            # can't update that table until this member responds.
+            # Connect to the peer even though it is not a known member yet. The peer may be the leader, and it
+            # can't send this member the new member list until it gets a response.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:

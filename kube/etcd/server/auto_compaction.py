@@ -13,7 +13,7 @@ from kube.store.local import LocalStore
 REVISION_PERIOD: Final = 300.0
 """Seconds between two checks in mode "revision"."""
 _REVISION_SAMPLES_PER_PERIOD: Final = 10
-"""The number of revision samples per period in mode "periodic"."""
+"""How many times per period the store's revision is recorded, if the auto-compaction mode is "periodic"."""
 _MAX_INTERVAL: Final = 3600.0
 
 

@@ -109,7 +109,7 @@ class Dispatcher:
         self.loop = asyncio.get_running_loop()
 
     def make_stream_handler(self, connection: Connection) -> Callable[[Stream, Headers], None]:
-        """Returns a connection's callback that creates a call for each new stream."""
+        """Returns the callback that starts a gRPC call for each new HTTP/2 stream on this connection."""
         memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
         def on_new_stream(stream: Stream, headers: Headers) -> None:

@@ -42,14 +42,18 @@ _NO_LEADER: Final = (Code.UNKNOWN, "election: no leader")
 
 
 class LockWaiterQueue:
-    """The waiters for one name. ``prefix`` ends with a slash."""
+    """The clients waiting for one named lock or election. Each has a key under ``prefix``, which is the name
+    plus a slash.
+    """
 
     def __init__(self, store: LocalStore, name: bytes) -> None:
         self._store = store
         self.prefix = name + b"/"
 
     async def enqueue(self, lease: int, value: bytes = b"") -> KeyValue:
-        """Creates and returns the waiter key for ``lease``. An existing key keeps its value."""
+        """Joins the queue for a lock or election by creating a key for ``lease``, and returns that key. An
+        existing key keeps its value.
+        """
         key = self.prefix + b"%x" % lease
         is_new = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, 0)
         result = await self._store.txn(Txn((is_new,), (Put(key, value, lease),), (Range(key),)))
@@ -62,8 +66,10 @@ class LockWaiterQueue:
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the oldest waiter key (the newest, if ``order`` is descending) and the revision of the
-        read. A nonzero ``newest`` excludes keys created after that revision.
+        """Returns the key of the lock's oldest waiter (the newest waiter if ``order`` is descending), and the
+        revision of the read.
+
+        If ``newest`` is not 0, it is a revision, and keys created after it are ignored.
         """
         found = await self._store.range(
             self.prefix,

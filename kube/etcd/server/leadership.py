@@ -13,7 +13,7 @@ from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
 
 LEADER_CHECK_INTERVAL: Final = 0.5
-"""Seconds between two checks."""
+"""Seconds between checks of whether the store has a leader."""
 MAX_CHECKS_WITHOUT_LEADER: Final = 3
 """The number of consecutive checks without a leader after which streams that require a leader are cancelled
 (etcd's maxNoLeaderCnt).
@@ -77,7 +77,8 @@ class LeadershipMonitor(RpcAdmissionHook):
     async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
             status = await self._get_status()
-            self._learner = status is None or status.is_learner  # a learner may have been promoted
+            # this member may have been promoted to a voter since the last check
+            self._learner = status is None or status.is_learner
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":

@@ -39,4 +39,4 @@ class MonitoringRequestHandler:
         self._task.cancel()
 
     def on_drained(self) -> None:
-        """Does nothing, because a page is sent in one piece."""
+        """Does nothing, because the whole response is sent at once."""

@@ -123,7 +123,9 @@ class EtcdServer:
     def _make_protocol_factory(
         self, tls: ssl.SSLContext | None, *, pages_alone: bool
     ) -> Callable[[], ServerProtocol]:
-        """Returns the protocol factory for a listener."""
+        """Returns the asyncio protocol factory for a listener. With ``pages_alone``, the listener serves only
+        HTTP pages such as health and metrics, and no gRPC.
+        """
         dispatcher = None if pages_alone else self._dispatcher
         if tls is not None and not pages_alone:
             tls.set_alpn_protocols(["h2", "http/1.1"])

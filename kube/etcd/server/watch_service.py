@@ -168,7 +168,9 @@ class StreamedWatch:
         self.handle: WatchStream | None = None
         self.subscribing: asyncio.Task[None] | None = None
         self.resume_revision = 0
-        """The revision to resubscribe from once ``pending`` has drained, or 0 while the watch is subscribed."""
+        """If the watch is paused because its queue (``pending``) is full, the revision from which it will
+        resume. Otherwise 0.
+        """
         self.registered: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def unsubscribe(self) -> None:
@@ -294,8 +296,8 @@ class WatchSession:
         )
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """Subscribes a watch to the store. If the watch is paused in the meantime because its queue is full,
-        the subscription is cancelled.
+        """Opens the store watch that feeds a client's watch. If the client's queue fills up during this call,
+        the store watch is cancelled again.
         """
         handle = await self._store.watch(
             watch.key,
@@ -384,10 +386,10 @@ class WatchSession:
         self._progress_wanted = False
         made = min((watch.revision for watch in self._watches.values()), default=0)
         if not made:
-            self._request_progress()  # a new watch has no revision yet, so ask again
+            self._request_progress()  # a new watch has no revision yet, so request progress again
         return made
 
-    # ---- the writer
+    # ---- sending responses to the client
 
     def _queue_control_response(self, response: messages.WatchResponse) -> None:
         self._control.append(response)

@@ -41,7 +41,7 @@ class CgroupManager:
         folder = self._mount
         for part in Path(path.lstrip("/")).parts:
             for controller in _CONTROLLERS:
-                with suppress(OSError):  # ``create`` fails later if it needs the controller
+                with suppress(OSError):  # if the controller is needed, creating the cgroup fails later
                     (folder / "cgroup.subtree_control").write_text(f"+{controller}")
             folder /= part
             folder.mkdir(exist_ok=True)

@@ -115,8 +115,8 @@ def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
 def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
-    A hash of ``metadata.uid`` picks one of 65,533 host ID ranges. Collisions are rare, so nodes that share a
-    host need not coordinate.
+    A hash of ``metadata.uid`` selects one of 65,533 ranges of host UIDs and GIDs. Two pods rarely get the
+    same range, so nodes on the same host don't need to coordinate.
     """
     if pod.spec.host_users is not False:
         return UserNamespace()
@@ -150,8 +150,8 @@ def build_container_security_context(
     profiles: Path,
     target_id: str = "",
 ) -> LinuxContainerSecurityContext:
-    """Builds a container's CRI security context. ``uid`` or ``username`` is the image's user, and
-    ``profiles`` is the node's seccomp profile directory. Raises ValueError.
+    """Builds a container's CRI security context. ``uid`` and ``username`` describe the default user of the
+    container's image. ``profiles`` is the node's seccomp profile directory. Raises ValueError.
     """
     context = effective_security_context(pod, container)
     of_pod = pod.spec.security_context or _EMPTY_POD_SECURITY_CONTEXT

@@ -161,7 +161,9 @@ def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Pod
 
 
 def nanounits_per_display_unit(name: str) -> int:
-    """Returns the unit in which messages report a resource: millicores for CPU, and whole units otherwise."""
+    """Returns the number of nano-units in the unit that messages use for this resource: a millicore for CPU,
+    and 1 for other resources.
+    """
     return 10**6 if name == "cpu" else 10**9
 
 

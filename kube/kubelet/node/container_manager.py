@@ -284,7 +284,8 @@ class ContainerManager:
             self._limits[key] = limits
         if parent and not waiting:
             for each in status.containers:
-                if each.state is ContainerState.EXITED:  # its cgroup could block lowering the pod's limit
+                # a leftover container cgroup could prevent lowering the pod's limits
+                if each.state is ContainerState.EXITED:
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole

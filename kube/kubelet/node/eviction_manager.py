@@ -40,7 +40,7 @@ PRESSURE_TRANSITION_PERIOD: Final = 300.0
 
 
 class EvictionManager:
-    """Evicts pods under node pressure. ``free_images`` removes unused images."""
+    """Evicts pods under node pressure. ``free_images`` is a callback that removes unused images."""
 
     def __init__(
         self,
@@ -54,7 +54,7 @@ class EvictionManager:
         self._manager = manager
         self._free_images = free_images
         self._last_observed: dict[str, float] = {}
-        """When each condition was last observed."""
+        """Maps each node pressure condition, such as MemoryPressure, to the time when it was last observed."""
 
     def start(self) -> None:
         self._host.start(self._run_eviction_loop(), "watch pressure")

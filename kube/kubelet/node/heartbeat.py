@@ -37,11 +37,11 @@ from kube.kubelet.objects.watch import ObjectWatch
 RETRY_BACKOFF: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
-"""The fraction of the heartbeat interval to which heartbeat times are rounded, so that the store can batch
-the writes of many nodes.
+"""Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval. Many nodes then write
+at the same time, which lets the store batch their writes.
 
-The value is deliberately irregular, so that heartbeats don't coincide with other timers and reorder a
-simulation's events.
+The value is deliberately not round. Otherwise, heartbeats would coincide with other timers and change the
+order of a simulation's events.
 """
 MAX_STATUS_UPDATE_ATTEMPTS: Final = 5
 
@@ -110,7 +110,7 @@ class NodeHeartbeat:
         node = None
         if config.register_node:
             with ignoring_errors(errors.is_already_exists):
-                # KwokController uses this field manager name to recognize Nodes that have a kubelet.
+                # KwokController checks for this field manager to tell that a Node has a kubelet.
                 node = await client.create(new, field_manager="kubelet")
         if node is not None:
             state.set_pod_cidr(first)
@@ -185,7 +185,8 @@ class NodeHeartbeat:
         a multiple of ``_period``.
         """
         state = self._state
-        # Compare the image lists, because a pull wakes this loop even if it adds no new image.
+        # Every image pull wakes this loop, even if it adds no image, so check whether the image list has
+        # really changed.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period

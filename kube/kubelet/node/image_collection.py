@@ -22,8 +22,8 @@ class ImageGCManager:
         self._host.start(self._collect_garbage(), "collect images")
 
     async def _collect_garbage(self) -> None:
-        """Runs image garbage collection. The ImageGCFailed event is recorded only after repeated failures,
-        because the runtime may still be starting at the first one.
+        """Runs image garbage collection. The first failure in a row records no ImageGCFailed event, because
+        the runtime may still be starting.
         """
         about = events.build_node_reference(self._state.node)
         try:

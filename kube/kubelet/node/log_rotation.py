@@ -50,7 +50,8 @@ class LogRotator:
                     try:
                         await runtime.reopen_container_log(container.id)
                     except RuntimeServiceError:
-                        rotated.rename(log)  # the container still writes to this file
+                        # undo the rotation, because the container still writes to the old file
+                        rotated.rename(log)
                         raise
 
 
@@ -59,8 +60,8 @@ def _file_size(path: Path) -> int:
 
 
 def _compress_and_prune_logs(log: Path) -> None:
-    """Compresses rotated log files and deletes the oldest ones. Keeps ``MAX_FILES - 2``, to leave room for
-    the current log and its successor.
+    """Compresses rotated log files and deletes the oldest ones. At most ``MAX_FILES - 2`` are kept, because
+    the log that is about to be rotated and the new log also count as files.
     """
     earlier = sorted(each for each in log.parent.glob(f"{log.name}.*") if each.suffix != ".tmp")
     surplus = max(0, len(earlier) - (MAX_FILES - 2))

@@ -37,8 +37,9 @@ class RuntimeHelper:
     """Performs the runtime-specific steps of a pod's lifecycle. This base class is for simulated containers,
     which have no files, hooks or cgroups. The subclasses are in ``kube.kubelet.runtimes``.
 
-    ``script`` returns the annotations that control a pod's simulated containers. The async methods raise
-    RuntimeServiceError; in subclasses they may also raise ApiError, OSError and ValueError.
+    The ``script`` argument is a function that returns the annotations that control a pod's simulated
+    containers. The async methods raise RuntimeServiceError. In subclasses, they may also raise ApiError,
+    OSError and ValueError.
     """
 
     def __init__(
@@ -54,8 +55,8 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Creates the pod's sandbox and returns its ID. A subclass may return None to make the caller read
-        the sandbox's status (and IPs) before it starts containers.
+        """Creates the pod's sandbox and returns its ID. A subclass may return None instead. The caller then
+        fetches the sandbox's status, including its IPs, before it starts containers.
         """
         return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 
@@ -83,7 +84,7 @@ class RuntimeHelper:
         """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
         pod's containers. Raises ValueError.
         """
-        # Only simulated runtimes have this method.
+        # Only simulated runtimes define apply_simulation_annotations.
         apply = getattr(self._runtime, "apply_simulation_annotations", None)
         return apply is not None and apply(pod.metadata.uid, self._script(pod), _container_names(pod))
 
@@ -151,8 +152,8 @@ class RuntimeHelper:
     async def probe(
         self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
-        """Runs a probe, either inline or in the background. ``run`` records the result and returns whether
-        the probe succeeded.
+        """Runs a probe, either inline or in the background. The ``run`` callback performs the probe, records
+        the result and returns whether it succeeded.
         """
         await run()
 

@@ -77,8 +77,8 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR for the Node's first registration, if known. Later registrations don't reuse it,
-        because another node may have taken it.
+        """The pod CIDR to set when the Node is first registered, or "". It is not used if the Node is
+        registered again, because another node may have taken it by then.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
@@ -88,8 +88,8 @@ class NodeState:
         """The newest known version of the Node."""
         self.usage = NodeResourceUsage()
         self.deferred: dict[str, tuple[int, bool]] = {}
-        """The pods that are waiting for free node resources to start or resize. Maps each pod's UID to its
-        sort key.
+        """Maps the UID of each pod that is waiting for free node resources (to start or to resize) to a key
+        that sorts the pods by priority.
         """
         self.pressures: frozenset[str] = frozenset()
         """The node's active pressure conditions, such as MemoryPressure and DiskPressure."""
@@ -137,8 +137,8 @@ class NodeState:
         await self._change.wait()
 
     def admit(self, pod: Pod, *, is_room_made: bool = False) -> PodAdmissionRejection | None:
-        """Returns a rejection, or None if the pod may run on this node. The caller must add an admitted pod
-        to ``usage``.
+        """Returns None if the pod may run on this node, and otherwise the reason to reject it. The caller
+        must add an admitted pod to ``self.usage``.
         """
         refusal, context = None, pod.spec.security_context
         if self.pressures:

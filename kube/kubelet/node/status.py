@@ -268,7 +268,9 @@ def _subtract_reserved(amount: Quantity, reserved: Quantity) -> Quantity:
 
 
 def _node_annotations(config: KubeletConfig, common: Mapping[str, str] = _ANNOTATIONS) -> Mapping[str, str]:
-    """Returns the Node's annotations. Nodes without configured annotations share one mapping."""
+    """Returns the Node's annotations. If the config adds no annotations, returns ``common`` itself, which
+    nodes share.
+    """
     return {**common, **config.annotations} if config.annotations else common
 
 

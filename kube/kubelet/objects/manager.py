@@ -27,8 +27,10 @@ Key = tuple[type, str, str]
 
 
 class ReferencedObjectReader:
-    """Reads the objects that pods refer to. ``root_cas`` caches the existence of the ``kube-root-ca.crt``
-    ConfigMap, as a map from namespace to expiry time. Several kubelets may share this cache.
+    """Reads the objects that pods refer to.
+
+    ``root_cas`` maps a namespace to the time until which its ``kube-root-ca.crt`` ConfigMap is assumed to
+    exist. Several kubelets may share this cache.
     """
 
     def __init__(
@@ -59,7 +61,7 @@ class _PodsWaitingForObject(NamedTuple):
     """The pods that are waiting for one object to change.
 
     - ``seen``: the object's last known resource version, or "" if it was missing.
-    - ``pods``: for each pod UID, whether a deletion counts as a change.
+    - ``pods``: maps each pod's UID to whether the pod also wants to be notified if the object is deleted.
     """
 
     seen: str
@@ -96,8 +98,8 @@ class PodDependencyWatcher:
         *,
         deletion: bool = False,
     ) -> None:
-        """Calls ``changed`` once with the pod's UID when the object differs from the version ``seen``. A
-        deletion counts only if ``deletion`` is true.
+        """Calls this watcher's ``changed`` callback with the pod's UID, once, as soon as the object differs
+        from ``seen``. Deleting the object triggers the call only with ``deletion=True``.
         """
         if not reference.name:  # an object with an empty name can never exist
             return

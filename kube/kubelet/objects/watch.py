@@ -23,11 +23,11 @@ RETRY_BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
 
 
 class ObjectWatch(Generic[T]):
-    """Calls ``seen`` with each version of the object, beginning with the current one, and with None when it
-    is deleted.
+    """Watches a single object. The ``seen`` callback receives the current version, then each new version, and
+    None when the object is deleted.
 
     The watch is restarted whenever it closes. After a restart, the current version may be reported again. A
-    deletion during the gap is not reported.
+    deletion that happens while the watch is closed is not reported.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class ObjectWatch(Generic[T]):
             self._host.start(self._open_watch(), "watch object")
 
     def stop(self) -> None:
-        """Stops the watch, after which ``seen`` is never called. Idempotent."""
+        """Stops the watch. Its callback is never called afterwards. Idempotent."""
         self._stopped = True
         if self._handle is not None:
             self._handle.cancel()

@@ -129,8 +129,8 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
 
 
 def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
-    """Returns the actions that start a new pod's first containers. For a pod that already had containers,
-    returns none; a later sync step restarts them.
+    """Returns the actions that start a new pod's first containers. The result is empty if the pod has had
+    containers before, because those are restarted later in the sync.
     """
     if status.containers:
         return ()

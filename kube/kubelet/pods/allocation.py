@@ -26,8 +26,8 @@ terminates.
 
 
 class PodResourceAllocation:
-    """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. Each method's
-    ``status`` argument is the pod's status in the runtime.
+    """Tracks the resources that the kubelet has allocated to one pod. ``resize`` is the in-place resize in
+    progress, if any. Methods that take ``status`` expect the status reported by the container runtime.
     """
 
     __slots__ = ("_node", "resize")

@@ -16,7 +16,8 @@ def describe_pod_state_mismatches(
     pods: Iterable[Pod],
     static: Iterable[str],
 ) -> Iterator[str]:
-    """Yields a description of each difference. Pods that are being synced are skipped.
+    """Yields a description of each mismatch between the kubelet's state and ``pods``. Pods that are being
+    synced are skipped.
 
     ``workers``, ``sandboxes`` and ``static`` identify pods by UID.
     """

@@ -97,8 +97,8 @@ def build_api_container_status(
     *,
     ends: bool = False,
 ) -> ApiStatus:
-    """Builds a container's API status. ``ends`` marks a non-sidecar init container, which is ready once it
-    exits with code 0.
+    """Builds a container's API status. Set ``ends`` for an init container that is not a sidecar. Such a
+    container counts as ready once it exits with code 0.
     """
     known = facts.runtime.find_container_status(container.name)
     before = next((status for status in old if status.name == container.name), None)
@@ -234,8 +234,8 @@ def _last_termination_state(
         return _RESTART_ALL_TERMINATED_STATE
     if before is None:
         return _NO_STATE
-    # Check whether the old status is from an earlier container. ``endswith`` ignores the ``runtime://``
-    # prefix, which differs for pods copied from a real cluster.
+    # Check whether the old status describes an earlier instance of the container. Ignore the ID's
+    # ``runtime://`` prefix, because a pod copied from a real cluster has a different prefix.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state
@@ -259,7 +259,7 @@ def _waiting_state(waiting: tuple[str, str]) -> ApiState:
 def _volume_mount_statuses(
     mounts: tuple[VolumeMount, ...], recursive_read_only: bool
 ) -> tuple[VolumeMountStatus, ...]:
-    """Builds the volume mount statuses. Pods from the same template share the result."""
+    """Builds the volume mount statuses. The result is cached, so pods from the same template share it."""
     enabled = RECURSIVE_READ_ONLY_MODES if recursive_read_only else ()
     return tuple(
         VolumeMountStatus(

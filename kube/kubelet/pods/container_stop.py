@@ -18,8 +18,8 @@ MIN_GRACE_PERIOD_SECONDS: Final = 1.0
 
 
 class ContainerStopper:
-    """Stops a pod's containers. Each method's ``status`` argument is the pod's status in the runtime. The
-    async methods raise RuntimeServiceError.
+    """Stops a pod's containers. In all methods, ``status`` is the pod's status as the container runtime
+    reports it. The async methods raise RuntimeServiceError.
     """
 
     def __init__(self, node: NodeState) -> None:

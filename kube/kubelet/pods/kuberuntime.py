@@ -25,8 +25,8 @@ from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_SYNC_ITERATIONS: Final = 64
-"""The maximum number of loop iterations in one ``sync_pod`` call. Containers that start sequentially, such as
-init containers, need one iteration each, so this must exceed their number.
+"""The maximum number of loop iterations in one ``sync_pod`` call. It must exceed the number of containers
+that start one after another, such as init containers, because each takes one iteration.
 """
 MIN_RESTART_ALL_INTERVAL: Final = 1.0
 """The minimum seconds between two restarts of all of a pod's containers (RestartAllContainers). The value
@@ -39,7 +39,8 @@ DEADLINE_MESSAGE: Final = "Pod was active on the node longer than the specified 
 class PodRuntime:
     """The sandbox and the containers of one pod.
 
-    Methods take ``background``, which runs a coroutine in the background and syncs the pod again when it is done.
+    The methods' ``background`` argument is a function that runs a coroutine in the background and then syncs
+    the pod again.
     """
 
     def __init__(self, pod: Pod, node: NodeState) -> None:

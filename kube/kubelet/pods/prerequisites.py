@@ -56,8 +56,8 @@ class VolumeChecker:
 
 
 def _volumes_needing_prerequisite_check(pod: Pod, objects: PodDependencyWatcher) -> list[Volume]:
-    """Returns the volumes whose sources must be fetched. The service account volume is skipped if the root CA
-    ConfigMap is known to exist.
+    """Returns the volumes whose Secrets, ConfigMaps or other source objects must be fetched. The service
+    account volume is skipped if the root CA ConfigMap is known to exist.
     """
     return [
         volume

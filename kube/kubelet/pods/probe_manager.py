@@ -92,7 +92,7 @@ class ProbeManager:
         )
 
     def pod_needs_probing(self, pod: Pod) -> bool:
-        """Returns whether any container has probes. Most pods have no probes."""
+        """Returns whether any of the pod's containers has a probe."""
         if self._generation != pod.metadata.generation:
             self._generation = pod.metadata.generation
             self._needed = self._has_probes(pod)
@@ -129,7 +129,7 @@ class ProbeManager:
     async def _run_due_probes(
         self, target: _ProbeTarget, probes: ContainerProbes, now: float, background: BackgroundRunner
     ) -> None:
-        for _ in range(2):  # repeat once if the startup probe has just succeeded
+        for _ in range(2):  # a second pass runs the other probes if the startup probe has just succeeded
             started = probes.has_passed_startup_probe
             for prober in probes.active_probers():
                 if prober.due <= now and not prober.running:

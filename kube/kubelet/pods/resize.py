@@ -66,7 +66,9 @@ def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
 
 
 class PendingPodResize:
-    """One pod's unfinished resize. ``granted`` holds the resources that the node has allocated."""
+    """One pod's unfinished in-place resize. ``granted`` holds the resources that the node has currently
+    allocated to the pod's containers.
+    """
 
     def __init__(self, granted: ResourcesByContainer) -> None:
         self.granted = granted
@@ -91,8 +93,8 @@ class PendingPodResize:
         return old is None or old.observed_generation != pod.metadata.generation
 
     def mark_in_progress(self, pod: Pod, status: PodStatus, now: float) -> None:
-        """Marks the resize as in progress once it fits on the node. ``status`` shows which containers still
-        run with their old resources.
+        """Marks the resize as in progress. Call this once the new resources fit on the node. ``status`` is
+        used to find the containers that still run with their old resources.
         """
         for container in _resizable_containers(pod):
             known, before = status.find_container_status(container.name), self.granted.get(container.name)
@@ -105,11 +107,15 @@ class PendingPodResize:
         self._set_condition(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
 
     def clear_pending_condition(self) -> None:
-        """Clears the pending condition, because the spec was reverted to the allocated resources."""
+        """Removes the PodResizePending condition. Call this when the pod's spec was changed back to the
+        resources that are already allocated.
+        """
         self._conditions.pop(RESIZE_PENDING, None)
 
     def mark_failed(self, why: str, now: float) -> bool:
-        """Records a runtime error in the in-progress condition. Returns whether an event should be recorded."""
+        """Records a failed resize in the PodResizeInProgress condition. Returns True if the error is new, so
+        that the caller should record an event.
+        """
         old = self._conditions.get(RESIZE_IN_PROGRESS)
         generation = 0 if old is None else old.observed_generation
         self._set_condition(RESIZE_IN_PROGRESS, generation, "Error", why, now)

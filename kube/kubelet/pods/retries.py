@@ -12,7 +12,7 @@ from kube.kubelet.node.state import NodeState
 
 RETRY_SECONDS: Final = 1.0
 MAX_RETRY_SECONDS: Final = 10.0
-"""The maximum retry delay (upstream's backOffPeriod). Upstream always waits this long, even after the first failure."""
+"""The maximum retry delay. Upstream uses this value (backOffPeriod) as a fixed delay for every retry."""
 
 
 class SyncRetryTracker:

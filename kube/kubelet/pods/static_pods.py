@@ -126,8 +126,9 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod. A mirror without a static pod is deleted, except on nodes copied
-        from a real cluster, which lack the manifests.
+        """Handles a change to a mirror pod, and deletes the mirror pod if its static pod does not exist.
+        Nodes copied from a real cluster keep such mirror pods, because their static pod manifests are not
+        available.
         """
         running = self._running.get(_pod_key(mirror))
         if running is None:

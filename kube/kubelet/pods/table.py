@@ -18,8 +18,8 @@ class PodWorkerTable(dict[str, "PodWorker"]):
         return [worker.pod_with_latest_status for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        """Returns the named pod, or None if it is unknown or deleted. A static pod is returned even after its
-        removal, because its mirror pod exists until the containers stop.
+        """Returns the named pod, or None if it is unknown or deleted. A removed static pod is still returned,
+        because its mirror pod stays in the API until the containers have stopped.
         """
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata

@@ -104,8 +104,8 @@ class PodWorker:
             await self._sync_terminated_pod()
 
     async def _run_node_admission(self) -> None:
-        """Decides whether the pod may run on this node. A pod that has a start time was already admitted
-        before the kubelet restarted.
+        """Decides whether the pod may run on this node. The check is skipped for a pod with a start time,
+        because it was admitted before the kubelet restarted.
         """
         node = self._node
         if (
@@ -202,7 +202,8 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # a failed stop resets `_kill` and schedules its own retry
+        # None means that stopping the pod has failed, and a retry is already scheduled
+        if self._kill is not None:
             self._schedule_sync(due - self._node.clock.now())
 
     def _effective_grace_period(self) -> float:
@@ -282,13 +283,14 @@ class PodWorker:
             return
         version = written.metadata.resource_version
         if version and version == self.pod.metadata.resource_version:  # the version is empty for static pods
-            written = self.pod  # reuse the copy from the watch
+            written = self.pod  # the watch has already delivered this version, so keep only that copy
         self._written = written.status
         if self.pod is pod or _resource_version(written) > _resource_version(self.pod):
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # the watch event for this write will not trigger a sync
+                # request a sync here, because the worker ignores the watch event for its own write
+                self._dirty = True
 
     # Notifications from the kubelet
 
@@ -322,8 +324,8 @@ class PodWorker:
             self.on_dependency_changed()
 
     def _set_pod(self, pod: Pod) -> None:
-        """Stores the latest version of the pod. Containers keep their old resources until the node admits the
-        resize.
+        """Stores the latest version of the pod. If that version resizes containers, they keep their old
+        resources until the node admits the resize.
         """
         if self.stage is PodWorkerLifecycleStage.SYNC:
             self._runtime.allocation.detect_resize(self.pod, pod)

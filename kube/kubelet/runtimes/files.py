@@ -52,8 +52,8 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
     ) -> ContainerConfig:
         """Resolves the container's environment, command and mounts.
 
-        ``defaults`` and ``services`` are extra environment variables that the container can override. Its own
-        variables can refer to ``services`` with ``$(NAME)``.
+        ``defaults`` and ``services`` hold extra environment variables, which the container's ``env`` can
+        override. Values in ``env`` can refer to those in ``services`` with ``$(NAME)``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)

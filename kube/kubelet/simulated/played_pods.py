@@ -100,7 +100,9 @@ class KwokPodRuntime(SimulatedRuntime):
 
 
 def _fill_container_statuses(pod: Pod) -> Pod:
-    """Fills in container IDs and the statuses of running containers, which Stage templates may omit."""
+    """Fills in container IDs and the statuses of running containers, which the status template of a KWOK
+    Stage may omit.
+    """
     known, since = pod.status, pod.status.start_time or pod.metadata.creation_timestamp
     statuses = []
     for container in pod.spec.containers:

@@ -47,7 +47,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     labels: Labels = EMPTY_MAP
     """A mapping of labels, or a selector such as ``app=web,tier!=cache``."""
     owner: str = ""
-    """``KIND/NAME``, such as ``Deployment/web`` or ``Job/*``."""
+    """A pattern for the pod's owner as ``KIND/NAME``, such as ``Deployment/web`` or ``Job/*``."""
     image: str = ""
     """If set, ``script`` applies only to the containers whose image matches this pattern."""
     script: Script = Script()
@@ -84,8 +84,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
     def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule covers this container of a matching pod. Even a rule that sets no
-        behaviour can cover a container.
+        """Returns whether the rule applies to this container of a matching pod. This can be true even if the
+        rule specifies no behaviour.
         """
         if self.containers and not self.script.specified_fields_as_strings:
             return container.name in self.containers
@@ -150,7 +150,7 @@ def build_simulation_annotations(pod: Pod, rules: Sequence[PodRule], seed: int |
     for rule in rules:
         if rule.matches_pod(pod):
             for key, container, text in rule.iter_container_annotations(pod):
-                if key not in found:  # skip keys that are already set for the whole pod
+                if key not in found:  # an existing pod-wide annotation takes precedence over this rule
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:
         found.setdefault(SEED, str(seed))

@@ -59,8 +59,8 @@ _MACHINE_LABELS: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _CgroupUsage(Struct, frozen=True):
-    """The usage of a node, pod or container cgroup. ``owner`` holds the metric label values that identify the
-    cgroup (see ``_OWNER_LABELS``). Labels that don't apply to a node or pod are empty.
+    """The resource usage of a node, pod or container cgroup. ``owner`` identifies the cgroup, with one value
+    for each metric label in ``_OWNER_LABELS``. A label that does not apply has an empty value.
     """
 
     owner: Labels

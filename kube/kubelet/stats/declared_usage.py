@@ -18,8 +18,8 @@ def override_measured_usage(
     before: Mapping[str, CpuUsage],
     now: float,
 ) -> PodSandboxStats:
-    """Replaces each container's usage in ``stats`` with ``usage(container_name)``. ``before`` holds the
-    previous CPU samples, by container ID.
+    """Replaces each container's measured usage with the values that ``usage`` returns for its name.
+    ``before`` holds the previous CPU samples, by container ID.
     """
     containers = [
         _override_container_usage(each, usage(each.name), before.get(each.id), now)

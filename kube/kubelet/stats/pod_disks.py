@@ -77,8 +77,8 @@ class PodDiskStats:
     def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
         """Yields (volume, path) for each of the pod's volumes that has a directory.
 
-        Paths other than those of PVCs lead through the node's mount namespace, because tmpfs volumes are
-        visible only there.
+        Except for PVCs, the path goes through the node's mount namespace, because tmpfs volumes are visible
+        only there.
         """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:

@@ -46,7 +46,9 @@ P = TypeVar("P", ContainerStats, PodStats, NodeStats)
 
 
 def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
-    """Builds the summary. ``node`` holds the machine's statistics other than CPU and memory."""
+    """Builds the kubelet's stats summary. The node's CPU and memory usage come from ``usage``, and its other
+    statistics from ``node``.
+    """
     node = replace(
         node,
         cpu=_usage_to_stats_struct(CPUStats, usage.cpu),

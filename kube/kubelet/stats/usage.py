@@ -53,7 +53,9 @@ class UsageCollector:
         """The last CPU sample and usage rate, by container or sandbox ID. The node's own entry has the key ""."""
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
-        """Each container's last CPU sample after KWOK's ResourceUsage objects were applied, by container ID."""
+        """The last CPU sample of each container, by container ID, including any overrides from KWOK
+        ResourceUsage objects.
+        """
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
         """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""

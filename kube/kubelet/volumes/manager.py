@@ -85,7 +85,9 @@ class VolumeManager(ABC):
     async def _set_up_non_projected_volume(
         self, volume: Volume, facts: PodRuntimeInfo, folder: Path, /
     ) -> MountSource | None:
-        """Sets up a non-projected volume. Returns None if containers should start without it."""
+        """Sets up a volume that is not a projected volume. Returns None if containers should start without
+        this volume.
+        """
 
     @abstractmethod
     async def _prepare_sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
@@ -236,7 +238,7 @@ class VolumeManager(ABC):
             return await self._set_up_non_projected_volume(volume, mounted.facts, path)
         await self._write_projected_volume(volume, mounted, objects)
         if path != on_disk:
-            shutil.rmtree(on_disk, ignore_errors=True)  # older kube-actors versions wrote it to disk
+            shutil.rmtree(on_disk, ignore_errors=True)  # older versions kept this in-memory volume on disk
         return self._projected_volume_mount_source(path)
 
     def _volume_directory(self, volume: Volume, mounted: _PodVolumes) -> Path:
@@ -268,7 +270,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # a change made since the object was read is reported too
+            ) in seen:  # if the object has already changed since it was read, the pod is notified too
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )

@@ -20,8 +20,8 @@ def set_volume_ownership(
     """Applies the fsGroup to a directory recursively. ``policy`` is the pod's fsGroupChangePolicy.
     ``read_only`` is true for volumes that only the kubelet writes, such as ConfigMaps. Raises OSError.
 
-    A non-root process can't assign an arbitrary group. It makes a read-only volume world-readable instead,
-    and skips a directory that is already world-writable.
+    Without root, this process can't assign an arbitrary group. In that case a read-only volume is made
+    world-readable instead, and a world-writable directory is left as it is.
     """
     if group is None:
         return

@@ -99,7 +99,9 @@ class PodCertificateManager:
         record.request, record.key = (await self._client.create(request)).metadata.name, key
 
     async def _poll_request(self, pod: Pod, record: _CertificateState) -> None:
-        """Reads the signer's decision. If the request was deleted, clears it so that a new request is created."""
+        """Reads the signer's decision on a PodCertificateRequest. If the request has been deleted, forgets it
+        so that a new one is created.
+        """
         try:
             found = await self._client.get(
                 PodCertificateRequest, record.request, namespace=pod.metadata.namespace

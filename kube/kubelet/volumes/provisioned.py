@@ -13,8 +13,11 @@ from kube.api.types.core_v1 import PersistentVolume
 
 
 class ProvisionedVolumes:
-    """Manages the directories of provisioned volumes. ``folder`` is shared by all nodes in the process.
-    ``remove`` deletes directories regardless of who owns their files, and raises RuntimeServiceError.
+    """Manages the directories of provisioned volumes.
+
+    - ``folder``: their parent directory, which all nodes in the process share.
+    - ``remove``: a function that deletes directories regardless of who owns their files. It raises
+      RuntimeServiceError.
     """
 
     def __init__(
@@ -31,7 +34,7 @@ class ProvisionedVolumes:
         path = self._former / name
         try:
             return path if path.is_dir() else None
-        except PermissionError:  # it belongs to another user
+        except PermissionError:  # the directory belongs to another user
             return None
 
     def ensure_directory(self, name: str) -> Path:

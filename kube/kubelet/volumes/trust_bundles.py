@@ -15,9 +15,7 @@ from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
 BUNDLE_LIFETIME: Final = 75.0
-"""The lifetime assumed for a trust bundle, in seconds. As with a token, the kubelet refreshes the bundle
-after 80% of its lifetime.
-"""
+"""A trust bundle is refreshed like a token that is valid for this many seconds, that is, after 80% of this time."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 

@@ -86,8 +86,10 @@ class Ruleset:
     def _update_map_element_verdict(
         self, element: Element, name: ServicePortName, verdict: str | None
     ) -> str | None:
-        """Records the verdict that the Service port ``name`` wants for an nftables map element. None removes
-        the port's verdict. Returns the verdict to apply, since several ports may claim the same element.
+        """Records the nftables verdict that the Service port ``name`` requests for a map element. Pass None
+        to withdraw the request.
+
+        Several ports may request the same element, so this returns the verdict that wins.
         """
         claims = self._requested_verdicts.setdefault(element, {})
         if verdict is not None:

@@ -30,7 +30,7 @@ MASQUERADE_MARK: Final = "0x4000"
 MARK_FOR_MASQUERADE: Final = f"meta mark set meta mark | {MASQUERADE_MARK}"
 
 Element = tuple[str, str]
-"""The name of a shared set or map, and a key in it."""
+"""An nftables element, as (name of the set or map, key). All Service ports share these sets and maps."""
 
 
 class ServicePortNftablesRules(msgspec.Struct, frozen=True):
@@ -134,8 +134,8 @@ def _build_external_chain_rules(
 ) -> tuple[str, ...]:
     if not server.port.external_local:
         return (MARK_FOR_MASQUERADE, f"goto {names.service}")
-    # externalTrafficPolicy: Local does not apply to this node or its pods, which may reach endpoints on any
-    # node.
+    # externalTrafficPolicy: Local does not apply to traffic from this node or its pods. Such traffic may go
+    # to endpoints on any node.
     pods = (f"{settings.ip} saddr {settings.pod_cidr} goto {names.service}",) if settings.pod_cidr else ()
     return (
         *pods,

@@ -51,7 +51,7 @@ class EndpointBalancer:
         self.affinity_seconds = 0
         self._rng = rng
         self._clients: LruCache[str, tuple[Address, float]] = LruCache(limit, limit * _ADDRESS_BYTES)
-        """Maps each client to its endpoint and the time it was last chosen."""
+        """For session affinity, maps each client to its endpoint and the time when that endpoint was last chosen."""
 
     def order_endpoints(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
         """Returns all endpoints in the order in which to try them."""

@@ -48,7 +48,7 @@ class UserspaceProxier:
         self._local: dict[str, None] = {}
         """The Service CIDRs that have a local route on the node."""
         self._node_ports: tuple[Sequence[str] | None, Sequence[str]] = None, ()
-        """The most recent node port CIDRs, and the node's addresses within them."""
+        """Caches the node's IPs that accept NodePort traffic, as (configured CIDRs, the node's IPs in those CIDRs)."""
 
     async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:  # noqa: ARG002  # required by the interface
         changed = dict(changes)
@@ -56,8 +56,8 @@ class UserspaceProxier:
             if cidr not in self._local:
                 self._local[cidr] = None
                 await self._update_local_route("replace", cidr)
-                # Sync all virtual servers again. Their addresses could not be bound until this range had a
-                # local route.
+                # Sync all Service ports again, because addresses in this CIDR could not be bound before it
+                # had a local route.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
         # Look up the node's IPs if the CIDRs have changed, or if the last lookup found no IP.

@@ -44,8 +44,8 @@ class PodAffinityTerms(Struct, frozen=True):
     anti_affinity: tuple[ParsedAffinityTerm, ...]
     preferred: tuple[ParsedAffinityTerm, ...]
     error: str = ""
-    """The parse error, if the pod's terms are invalid. A pod with invalid terms is not scheduled, but still
-    counts on its node if it is already assigned.
+    """The parse error, if the pod's affinity terms are invalid. Such a pod is not scheduled. If it already
+    has a node, it still counts as one of that node's pods.
     """
 
     def __iter__(self) -> Iterator[ParsedAffinityTerm]:
@@ -68,8 +68,8 @@ def _parse_term(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Parse
 def _parse_affinity(
     affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int, errors: list[str]
 ) -> tuple[tuple[ParsedAffinityTerm, ...], tuple[ParsedAffinityTerm, ...]]:
-    """Returns the required and the preferred terms. A list with a malformed selector is skipped and recorded
-    in ``errors``.
+    """Returns the required terms and the preferred terms. If a term has a malformed selector, its whole list
+    is returned empty and a message is added to ``errors``.
     """
     if affinity is None:
         return (), ()
@@ -97,7 +97,9 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """The term's unique ID: (cache key of the pod's affinity terms, position among those terms)."""
+    """The term's unique ID, as a pair: the cache key of its pod's list of affinity terms, and its index in
+    that list.
+    """
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -105,7 +107,9 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
 
 
 class AffinityTermIndex:
-    """Caches the parsed terms of pods, and tracks which nodes have pods with each term."""
+    """Caches the parsed affinity and anti-affinity terms of pods. For each term, it tracks the nodes that run
+    pods with that term.
+    """
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]]) -> None:
         """``watch_namespaces`` is called when the first term with a namespace selector is seen."""
@@ -152,12 +156,12 @@ class AffinityTermIndex:
             self._namespaces = self._watch_namespaces()
         return terms
 
-    # Which pods a term selects
+    # Matching pods against affinity terms
 
     @property
     def namespaces_resource_version(self) -> str:
-        """A version that changes whenever a namespace changes. Namespaces are watched only once an affinity
-        term has a namespace selector.
+        """A resourceVersion that changes whenever a namespace changes. It is empty until some affinity term
+        has a namespace selector, because namespaces are not watched before then.
         """
         return "" if self._namespaces is None else self._namespaces.resource_version
 
@@ -228,7 +232,9 @@ class AffinityTermIndex:
 def _iter_term_and_label_pairs(
     terms: PodAffinityTerms, rows: Mapping[int, int]
 ) -> Iterator[tuple[AssignedPodAffinityTerm, tuple[str, str] | None]]:
-    """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""
+    """Yields a (term, label) pair for each pod label under which an affinity term is indexed. The label is
+    None if the term requires no specific label value. Terms whose selector matches nothing are skipped.
+    """
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
         if term.selector == NOTHING:

@@ -63,7 +63,7 @@ class NodeColumns:
 
     - ``count`` is the number of nodes. ``size`` also includes unused entries.
     - ``log`` holds the latest changes to pods and allocatable resources.
-    - ``structure`` is a counter that increases with every other kind of change.
+    - ``structure`` is a counter that increases with every change that ``log`` does not record.
     """
 
     def __init__(self, affinity: AffinityTermIndex) -> None:
@@ -119,8 +119,8 @@ class NodeColumns:
         return None if start < 0 else self.log[start:]
 
     def clear_change_log(self) -> None:
-        """Clears the change log so that the pods in it can be garbage collected. Readers that have not read
-        the whole log will recompute everything.
+        """Clears the change log, so that the pods in it can be garbage collected. Caches that had not
+        processed the whole log will be recomputed from scratch.
         """
         self._log_base, self.log = self.change_log_position, []
 
@@ -267,8 +267,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns the per-node allocatable and used amounts of the resources in ``requested``, and of all
-        resources stored as dense arrays. The result is valid until ``self.structure`` changes.
+        """Returns each node's allocatable and used amounts of the common resources and of the resources named
+        in ``requested``. The result is valid until the ``structure`` counter changes.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:
@@ -324,10 +324,10 @@ class NodeColumns:
 
 
 class RowView:
-    """A subset of the nodes, for a plugin that evaluates many nodes at once. ``rows`` holds their indexes in
-    ``columns``.
+    """A subset of the nodes, for a plugin that evaluates many nodes at once.
 
-    ``rows`` is either a slice that covers all nodes, which avoids copying, or an array of node indexes.
+    ``rows`` selects the nodes from the per-node arrays in ``columns``. It is an array of node indexes, or a
+    slice for all nodes, which avoids copying.
     """
 
     __slots__ = ("columns", "rows", "size")

@@ -15,8 +15,8 @@ _MAX_INCREMENTAL_ROWS: Final = 16
 class FloatResourceColumns:
     """The nodes' allocatable and used resource amounts, as float arrays.
 
-    ``whole`` holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. ``lacking`` is
-    true if any node has an allocatable amount of 0.
+    The ``whole`` attribute holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. The
+    ``lacking`` flag says whether any node has such a 0.
     """
 
     def __init__(self) -> None:

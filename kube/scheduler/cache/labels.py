@@ -68,8 +68,8 @@ class LabelColumns:
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
     def read_node_labels_from_arrays(self, row: int) -> dict[str, str | None]:
-        """Returns a node's labels as stored in the NumPy columns. A consistency check compares them with
-        ``labels_on_node``.
+        """Returns the labels of the node at index ``row``, read from the NumPy arrays. Used to check that the
+        arrays agree with ``labels_on_node``.
         """
         return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
 

@@ -101,7 +101,7 @@ def _pod_images(spec: PodSpec) -> Iterable[str]:
 
 
 class PodSchedulingPropertiesCache:
-    """An LRU cache that gives pods with the same signature the same ``PodSchedulingProperties`` object."""
+    """An LRU cache that lets pods with equal scheduling requirements share one ``PodSchedulingProperties`` object."""
 
     def __init__(self) -> None:
         self._known: LruCache[Any, PodSchedulingProperties] = LruCache(_CACHE_SIZE, 8 << 20)

@@ -1,6 +1,6 @@
 """Groups pods by namespace and labels, and counts each group's pods on each node.
 
-Plugins that compare pods with each other match a selector once for each group, not for each pod.
+This lets scheduler plugins evaluate a label selector once per group instead of once per pod.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -14,8 +14,8 @@ from kube.api.types.core_v1 import Pod
 
 
 class PodGroup(Struct):
-    """A group of pods with the same labels. ``pod`` is any one of them, and ``rows`` maps each node index to
-    the number of the group's pods on that node.
+    """A set of pods with the same labels, unrelated to the PodGroup API kind. ``pod`` is any one of them.
+    ``rows`` counts them by node index.
     """
 
     pod: Pod
@@ -23,7 +23,7 @@ class PodGroup(Struct):
 
 
 def has_same_labels_and_deletion_time(old: Pod, new: Pod) -> bool:
-    """Whether the new version of a pod belongs to the same group."""
+    """Returns whether an update left the pod's labels and deletionTimestamp unchanged."""
     before, after = old.metadata, new.metadata
     return before.labels == after.labels and before.deletion_timestamp == after.deletion_timestamp
 
@@ -59,7 +59,7 @@ class PodCountsByLabels:
     def matching_pod_counts_by_node(
         self, namespace: str, matches: Callable[[Pod], bool]
     ) -> Iterator[Mapping[int, int]]:
-        """Yields, for each matching group, a mapping from node index to pod count."""
+        """Yields a mapping from node index to pod count for each matching group of identically labeled pods."""
         for group in self.namespaces.get(namespace, {}).values():
             if matches(group.pod):
                 yield group.rows
@@ -73,7 +73,9 @@ class PodCountsByLabels:
         return counts
 
     def pod_counts_on_node(self, row: int) -> dict[Any, int]:
-        """Returns each group's pod count on the node at index ``row``. This scans all groups."""
+        """Counts the pods on the node at index ``row``, grouped by namespace, labels and deletion state. This
+        scans all groups.
+        """
         return {
             (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]
             for group in self

@@ -39,8 +39,8 @@ class PodVolumeUsageIndex:
         return self._users.get(claim, _NO_NODES)
 
     def subscribe_to_changed_nodes(self) -> set[int]:
-        """Returns a set of node indexes that this object keeps adding to. A node is added whenever one of its
-        pods with storage changes. Initially, the set holds all nodes that have such pods.
+        """Returns a set of node indexes that is updated in place. It starts with all nodes that have pods
+        with storage, and a node is added whenever such a pod on it changes.
         """
         changed = set(self.pods)
         self._followers.append(changed)

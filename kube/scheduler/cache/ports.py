@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL_IPS_KEY: Final = "*"
-"""The wildcard IP in the key that counts a port's uses on all addresses."""
+"""A placeholder IP, used as the key for the total number of uses of a host port across all IPs."""
 
 
 class PortColumns:
@@ -47,8 +47,8 @@ class PortColumns:
         return dict(self._totals)
 
     def conflicting_port_counts_by_node(self, port: HostPort) -> list[Counts]:
-        """Returns an array of per-node pod counts for each host port that conflicts with ``port``. ``port``
-        is free on a node only if all these counts are 0.
+        """Returns one array for each host port that conflicts with ``port``. Each array counts the pods on
+        each node that use the conflicting port. ``port`` is free on the nodes where every count is 0.
         """
         ip, protocol, number = port
         keys = ((_ALL_IPS_KEY, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))

@@ -33,12 +33,12 @@ class _SparseColumn(dict[int, int]):
 
 
 def to_memoryview(column: Ints) -> memoryview:
-    """Returns a view of the column that reads single values more than twice as fast as the array."""
+    """Returns a memoryview of a NumPy array. Reading single values through the view is more than twice as fast."""
     return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
 
 
 class ResourceColumns:
-    """Stores each resource as a pair of (allocatable, requested) columns."""
+    """Stores two arrays for each resource, indexed by node: the allocatable and the requested amounts."""
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
@@ -58,8 +58,10 @@ class ResourceColumns:
         return (*self.common, *self._rare)
 
     def set_allocatable(self, row: int, before: Iterable[str], amounts: Mapping[str, int]) -> list[str]:
-        """Sets the allocatable amounts of the node at index ``row``. ``before`` names the node's previous
-        resources. Returns the resources that are now common enough to be stored as dense arrays.
+        """Sets the allocatable amounts of the node at index ``row``. ``before`` names the resources that the
+        node had until now.
+
+        Returns the resources that so many nodes now have that they should move from sparse storage to arrays.
         """
         for name in before:
             if name not in amounts:
@@ -99,8 +101,8 @@ class ResourceColumns:
         return pair
 
     def ensure_dense_columns(self, name: str) -> bool:
-        """Converts a resource to dense columns, and returns whether it was sparse before. The conversion
-        invalidates earlier results of ``allocatable_and_requested_views``.
+        """Moves a resource's per-node amounts from dicts to NumPy arrays. Returns False if they are in arrays
+        already. The move invalidates earlier results of ``allocatable_and_requested_views``.
         """
         if name in self.common:
             return False

@@ -7,8 +7,8 @@ from kube.api.types.core_v1 import Taint
 
 
 class NodeTaintSetTable:
-    """The distinct sets of taints. ``column`` holds, for each node, the index of its taints in ``sets``.
-    Index 0 is the empty set.
+    """Stores each node's taints, keeping identical sets of taints only once. The node at index ``i`` has the
+    taints ``sets[column[i]]``. ``sets[0]`` is the empty set.
     """
 
     def __init__(self, capacity: int) -> None:

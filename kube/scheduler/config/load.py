@@ -231,7 +231,7 @@ def _enabled_plugin_weights(chosen: PluginSet) -> dict[str, int]:
 
 
 def _convert_leader_election(written: LeaderElectionConfig, file: ConfigFile) -> ElectionConfig | None:
-    """Converts the leader election settings, whose three durations have already been validated."""
+    """Converts the leader election settings. Their durations must already have been validated."""
     if not written.leader_elect:
         return None
     seconds = duration_seconds

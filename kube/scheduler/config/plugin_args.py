@@ -230,9 +230,10 @@ ARGS_SCHEMAS: Final[Mapping[str, type[Any]]] = {
     "PodTopologySpread": _TopologySpreadConfig,
     "VolumeBinding": _VolumeBindingConfig,
 }
-"""Maps each plugin name to its argument schema. Every schema has a ``validate`` method, and an ``args``
-method that returns the plugin's arguments. If the plugin waits in PreBind, its schema also has a ``timeout``
-in seconds.
+"""Maps each plugin name to the class of its configuration.
+
+Each class has a ``validate`` method, and an ``args`` method that returns the plugin's arguments. For plugins
+that wait in PreBind, it also has a ``timeout`` in seconds.
 """
 
 

@@ -78,7 +78,9 @@ class ClientConnection(Struct, frozen=True, rename="camel"):
 
 
 class KubeSchedulerConfiguration(Struct, frozen=True, rename="camel"):
-    """``parallelism``, the settings for debugging and ``delayCacheUntilActive`` are accepted and have no effect."""
+    """The scheduler's configuration file. ``parallelism``, ``delayCacheUntilActive`` and the profiling
+    settings are accepted but have no effect.
+    """
 
     api_version: str = VERSION
     kind: str = KIND

@@ -13,8 +13,8 @@ from kube.scheduler.devices.inventory import DeviceId
 class _InFlightAllocation(Struct, eq=False):
     allocation: AllocationResult
     group: str
-    """The ``namespace/name`` of a PodGroup. Its pods may use this allocation even before the ResourceClaim is
-    updated.
+    """The ``namespace/name`` of the PodGroup that the allocation was made for. The group's pods may use the
+    allocation before it is written to the ResourceClaim.
     """
     holders: int = 1
 
@@ -64,7 +64,9 @@ class AllocatedDevices:
         return bool(group) and self._decided[uid].group == group
 
     def retain_in_flight_allocation(self, uid: str) -> None:
-        """Adds a reference to an in-flight allocation, which the pod must later drop with ``release_in_flight_allocation``."""
+        """Increments the reference count of an allocation that is not yet written to its ResourceClaim. The
+        caller must later call ``release_in_flight_allocation``.
+        """
         if uid in self._decided:
             self._decided[uid].holders += 1
 

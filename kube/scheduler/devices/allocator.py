@@ -142,7 +142,9 @@ class _AllocationSearch:
     def _allocate_exact_count(
         self, claim: int, number: int, request: ResolvedRequest, missing: int, start: int
     ) -> bool:
-        """Chooses one device at or after ``start``, then recurses for the remaining devices."""
+        """Chooses ``missing`` more devices for the request, one per recursive call. Devices before the
+        inventory index ``start`` are skipped.
+        """
         if not missing:
             return self._allocate_device_request(claim, number + 1)
         if len(self._choice.chosen[claim]) + missing > MAX_DEVICES_PER_CLAIM:

@@ -25,12 +25,14 @@ from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
 _UNKNOWN, _HAS, _LACKS, HAS_INVALID = range(4)
-"""The outcomes of checking a node for the requested devices. ``HAS_INVALID`` is like ``_LACKS``, but the node
-also has an invalid device pool.
+"""The outcomes of checking a node for the requested devices. ``HAS_INVALID`` means that the node lacks the
+devices and has an invalid device pool.
 """
 
 MAX_ALTERNATIVES: Final = 8
-"""The maximum length of a ``firstAvailable`` list. It is also the score of a node that satisfies the first entry."""
+"""The maximum number of alternatives in a device request's ``firstAvailable`` list. A node gets this score
+for the first alternative, and one less for each later one.
+"""
 
 _CACHE_SIZE: Final = 256
 """The maximum number of cached ``NodeAllocationResults``. An entry takes 1 byte per node (about 1 KB per node
@@ -39,7 +41,7 @@ with ``firstAvailable`` requests).
 
 
 class SharedDeviceAllocationResult(Struct, eq=False):
-    """The allocation result shared by all nodes that can access the same devices."""
+    """The result of allocating devices for a pod's claims. Nodes that can access the same devices share one result."""
 
     inventory: NodeDeviceInventory
     candidates: dict[int, CandidateDevices] = field(default_factory=dict)
@@ -48,7 +50,9 @@ class SharedDeviceAllocationResult(Struct, eq=False):
     is_known: bool = False
 
     def invalidate_for_changed_devices(self, changed: Iterable[DeviceId]) -> None:
-        """Invalidates the result because these devices were allocated or released."""
+        """Marks the cached allocation result as outdated, because the devices in ``changed`` were allocated
+        or released.
+        """
         self.is_known = False
         for device in changed:
             positions = self.inventory.find_affected_device_indexes(device)
@@ -57,28 +61,34 @@ class SharedDeviceAllocationResult(Struct, eq=False):
 
 
 class NodeAllocationResults(Struct, eq=False):
-    """The cached per-node results for all pods whose claims request the same devices."""
+    """Caches which nodes can provide a set of requested devices. Pods whose claims request the same devices
+    share one instance.
+    """
 
     requests: list[list[tuple[ResolvedRequest, ...]]]
-    """The requests of each claim, with their alternatives."""
+    """The device requests of each ResourceClaim. Each request is a tuple of its ``firstAvailable``
+    alternatives, or of just itself.
+    """
     states: NDArray[np.int8]
     """For each node, whether it has the requested devices, lacks them, or has not been checked."""
     devices: dict[int, list[list[ChosenDevice]]] = field(default_factory=dict)
-    """Maps each node index to the devices that each claim would get on that node. Stored only if the node's
-    score depends on which devices are chosen.
+    """Maps each node index to the devices that each claim would get on that node. It is filled only if the
+    choice of devices affects the node's score.
     """
     common: dict[int, SharedDeviceAllocationResult] = field(default_factory=dict)
-    """The results shared by nodes that can access the same devices, keyed by ``NodeDeviceInventory.number``."""
+    """Allocation results, shared by nodes that can access the same devices. The key is the ID of that set of
+    devices (``NodeDeviceInventory.number``).
+    """
     positions: tuple[int, int] = (0, 0)
-    """The positions in the node and device change logs at which these results were last updated."""
+    """How far the logs of node changes and of device changes had been read when these results were last updated."""
 
     @property
     def has_first_available_requests(self) -> bool:
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
     def score_node_by_subrequest_order(self, row: int) -> int:
-        """Returns a node's score, which is higher if the node can satisfy earlier entries of the
-        ``firstAvailable`` lists.
+        """Returns a node's score. A node scores higher if it can satisfy the preferred (earlier) alternatives
+        of the claims' ``firstAvailable`` device requests.
         """
         score, devices = 0, self.devices.get(row)
         for requests, chosen in zip(self.requests, devices or (), strict=bool(devices)):

@@ -14,9 +14,9 @@ class ChangeLog(Generic[K]):
     def __init__(self) -> None:
         self.position = 0
         self._forgotten = 0
-        """The position of the last change that was dropped."""
+        """The position of the newest change that was dropped from the log because the log was full."""
         self._last: dict[K, int] = {}
-        """Maps each key to the position of its last change, in ascending order."""
+        """Maps each key to the log position of its last change. The entries are ordered by position."""
 
     def record_changed_key(self, key: K) -> None:
         self.position += 1

@@ -35,9 +35,9 @@ class PartialAllocation:
             list(map(DeviceClaimConstraint, claim.spec.devices.constraints)) for claim in claims
         ]
         self._free: dict[PoolId, Counters] = {}
-        """The shared counters of each device pool that were free before this allocation began."""
+        """The free amounts of each device pool's shared counters, before this allocation chose any device."""
         self._counters: dict[PoolId, Counters] = {}
-        """The shared counters of each device pool that are still free after subtracting the devices chosen so far."""
+        """What is left of each device pool's DRA shared counters, given the devices chosen so far."""
         self.chosen: list[list[ChosenDevice]] = [[] for _ in claims]
 
     def constraints_for_request(self, claim: int, request: ResolvedRequest) -> list[DeviceClaimConstraint]:
@@ -87,8 +87,8 @@ class PartialAllocation:
     def compute_device_capacity_to_consume(
         self, request: ResolvedRequest, pooled: PooledDevice, *, alone: bool = False
     ) -> dict[str, Quantity] | None:
-        """Returns the capacity that the request consumes, or None if too little is left. If ``alone`` is
-        true, devices chosen so far are ignored.
+        """Returns how much of the device's capacity the request would consume, or None if too little is left.
+        With ``alone``, capacity taken by earlier choices in this allocation counts as free.
         """
         if not request.capacity and not pooled.device.allow_multiple_allocations:
             return {}
@@ -103,8 +103,8 @@ class PartialAllocation:
         return share if has_free_capacity(pooled.device, share, taken) else None
 
     def has_free_counters(self, pooled: PooledDevice) -> bool:
-        """Returns whether the device's pool has enough of its shared counters left to allocate the device.
-        Only existing allocations are subtracted, not the devices chosen in this search.
+        """Returns whether the device's pool has enough shared counters left to allocate the device. Only
+        existing allocations count as using counters; devices chosen tentatively for the current pod do not.
         """
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True

@@ -50,7 +50,7 @@ def extended_claim_owner_uid(claim: ResourceClaim) -> str | None:
 
 
 def is_placeholder_claim(claim: ResourceClaim) -> bool:
-    """Whether the claim has yet to be created."""
+    """Whether this ResourceClaim is only a stand-in for one that has not been created yet."""
     return claim.metadata.name == _PLACEHOLDER_CLAIM_NAME
 
 
@@ -71,11 +71,11 @@ def build_placeholder_claim(pod: Pod, requests: Iterable[DeviceRequest]) -> Reso
 def build_device_requests(
     pod: Pod, classes: Mapping[str, str]
 ) -> tuple[list[DeviceRequest], list[ContainerExtendedResourceRequest]]:
-    """Returns the device requests that replace the pod's extended resources, and the mapping from containers
-    to requests.
+    """Converts the pod's extended resources to DRA device requests. Also returns which container uses which
+    request.
 
-    A non-sidecar init container reuses the devices of the containers that start after it. Any additional
-    devices that init containers need go into one extra request, which they share.
+    A non-sidecar init container reuses the devices of the containers that start after it. If those are not
+    enough, the init containers share one extra request for the remainder.
     """
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []

@@ -9,9 +9,9 @@ from msgspec import Struct, field
 from kube.api.types.resource_v1 import Device, ResourceSlice
 
 PoolId = tuple[str, str]
-"""Driver and pool."""
+"""Identifies a device pool as (driver name, pool name)."""
 DeviceId = tuple[str, str, str]
-"""Driver, pool and device."""
+"""The names that identify a DRA device: (driver, pool, device)."""
 Counters = dict[tuple[str, str], int]
 """Maps each (counter set, counter) to its amount."""
 
@@ -29,7 +29,9 @@ class PooledDevice(Struct, frozen=True, eq=False):
 
 
 class Pool(Struct, eq=False):
-    """The devices of one pool that a node can use. If the pool has a ``fault``, ``devices`` is empty."""
+    """The devices of one DRA resource pool that a node can use. If the pool is unusable, ``fault`` gives the
+    reason and ``devices`` is empty.
+    """
 
     id: PoolId
     fault: str = ""
@@ -42,8 +44,8 @@ class Pool(Struct, eq=False):
     attributes: dict[str, dict[str, tuple[str, Any] | None]] = field(default_factory=dict)
     """Caches attribute lookups for constraints, as ``attributes[attribute][device name] = (type, value)``."""
     binds_late: bool = False
-    """Whether the pool has a device with binding conditions, which becomes ready only after allocation. Such
-    pools are tried last.
+    """Whether a device in the pool has ``bindingConditions``, meaning that it becomes ready only after it is
+    allocated. Such pools are tried last.
     """
 
     def get_attribute(self, attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
@@ -107,10 +109,12 @@ class CandidateDevices:
         self.open = bytearray(b"\1" * devices)
         """A flag per device that is 0 if the device has been ruled out."""
         self.certain = bytearray(devices)
-        """A flag per device that is 1 if the device is a confirmed candidate."""
+        """A flag per device that is 1 once the device has been checked and can satisfy the request."""
 
     def mark_devices_unchecked(self, positions: range) -> None:
-        """Marks the devices at these positions as not checked yet."""
+        """Resets the flags of the devices at these indexes, so that they are neither ruled out nor confirmed
+        as candidates.
+        """
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)
         self.certain[part] = bytes(len(positions))

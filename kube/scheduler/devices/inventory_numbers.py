@@ -12,7 +12,7 @@ S = TypeVar("S", bound=np.generic)
 
 
 class NodeInventoryIdCache:
-    """The ``NodeDeviceInventory.number`` of each node. After a change, only the affected nodes are
+    """Caches the ID of each node's device inventory. After a change, only the IDs of the affected nodes are
     recomputed.
     """
 

@@ -37,8 +37,8 @@ class ClaimNodeAvailability(Struct, frozen=True, eq=False):
         return not self.usable_node_mask(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_unscheduled_consumer(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:
-        """Returns whether the claim's consumer is the pod itself, or is the pod's PodGroup and no pod of that
-        group has a node yet.
+        """Returns whether ``user``, a consumer of a ResourceClaim, refers to this pod. A reference to the
+        pod's PodGroup also counts, as long as no pod of the group has a node.
         """
         if not is_pod_group_consumer(user):
             return user.uid == pod.metadata.uid

@@ -24,15 +24,17 @@ from kube.scheduler.framework.handle import FrameworkHandle
 
 
 class AllocationPlan(Struct, eq=False):
-    """The ResourceClaims to allocate for a pod. There is one plan for each combination of extended resources
-    that nodes provide through DRA.
+    """The ResourceClaims to allocate for a pod. A pod can have several plans, because nodes differ in which
+    of its extended resources they provide through DRA.
     """
 
     waiting: list[ResourceClaim]
     """The claims to allocate. The extended resource claim, if any, comes last."""
     answers: NodeAllocationResults
     mappings: Sequence[ContainerExtendedResourceRequest] = ()
-    """Maps containers to the requests of the extended resource claim."""
+    """Maps each container's extended resources to the device requests in the ResourceClaim that was generated
+    for them.
+    """
 
 
 class AllocationPlansByNode(Struct, eq=False):
@@ -66,7 +68,8 @@ class AllocationPlanner:
         if found != self._provided:
             self._provided.clear()
             self._provided.update(found)
-            # Invalidates cached results, which may say that a node lacks the resource.
+            # Invalidate the cached filter results, because the set of extended resources that DeviceClasses
+            # provide has changed.
             self._columns.structure += 1
 
     def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:

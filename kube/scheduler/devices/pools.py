@@ -28,10 +28,8 @@ from kube.scheduler.devices.inventory import (
 _Slices = dict[str, ResourceSlice]
 """ResourceSlices by name."""
 _Place = NodeSelector | str | None
-"""A key for the nodes that can access a ResourceSlice:
-- a node selector
-- None, for all nodes
-- the slice's name, if each of its devices selects its own nodes
+"""Identifies the nodes that can access a ResourceSlice. It is a node selector, or None for all nodes. If each
+device of the slice selects its own nodes, it is the slice's name.
 """
 
 
@@ -60,12 +58,12 @@ class DevicePools:
         can access.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """Caches ``Pool`` objects by pool ID, and then by the ``id()`` of each ResourceSlice used. The second
-        key is needed because nodes may see different slices of one pool.
+        """Caches ``Pool`` objects by pool ID, and then by the ``id()`` values of the ResourceSlices that they
+        were built from. One pool can have several entries, because nodes may see different slices of it.
         """
         self._faulty: dict[PoolId, Pool] = {}
-        """The pools whose shared counters are incomplete or invalid. Every node's device inventory includes
-        these pools.
+        """The device pools whose shared counters are incomplete or invalid. They are listed for every node,
+        whether or not the node can access them.
         """
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
@@ -139,7 +137,7 @@ class DevicePools:
             before = self._faulty.pop(key, None)
             now = (
                 self._resolve_pool(key, slices, lambda _: False) if slices else None
-            )  # only the pool's validity matters here, so include no devices
+            )  # the lambda selects no devices, because only the pool's validity matters here
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:

@@ -19,7 +19,9 @@ _WAIT_SECONDS_BUCKETS: Final = tuple(0.1 * 2**i for i in range(14))
 
 
 class _BindingWait(Struct, frozen=True):
-    """A pod's wait for binding conditions. ``keys`` are the keys of the claims that it waits for."""
+    """Records that a pod is waiting for its devices' binding conditions. ``keys`` identify the ResourceClaims
+    that it waits for.
+    """
 
     keys: list[str]
     since: float
@@ -32,7 +34,7 @@ class BindingConditionWaiter:
         self._claims = claims
         self._plugin = plugin
         self._waiting: dict[str, _BindingWait] = {}
-        """The current waits, by pod UID."""
+        """The pods that are waiting for their devices' binding conditions, by pod UID."""
         self._late: set[str] = set()
         """The UIDs of claims whose devices were not ready in time."""
         self._seconds = handle.metrics.histogram(

@@ -25,8 +25,8 @@ class AllocationError(Exception):
 
 
 class ResolvedRequest(Struct, frozen=True, eq=False):
-    """An exact request, or one alternative of a ``firstAvailable`` request. ``name`` is the name used in the
-    claim's status.
+    """One device request of a ResourceClaim: either an ``exactly`` request or one entry of a
+    ``firstAvailable`` list. ``name`` is the request's name in the claim's status.
     """
 
     name: str
@@ -46,7 +46,7 @@ class ResolvedRequest(Struct, frozen=True, eq=False):
 
 
 def describe_request(claim: ResourceClaim, name: str) -> str:
-    """Describes a request for error messages. ``name`` is a ``ResolvedRequest.name``."""
+    """Describes a device request for error messages. ``name`` is ``REQUEST`` or ``REQUEST/SUBREQUEST``."""
     return f"claim {namespaced_name(claim)}, request {name.rpartition('/')[2]}"
 
 

@@ -24,7 +24,9 @@ def build_allocation_result(
     node: str,
     rng: Random,
 ) -> AllocationResult:
-    """Builds a claim's AllocationResult. Each share of a device gets a random UUID."""
+    """Builds a ResourceClaim's AllocationResult. Each allocation of a shared device gets a random UUID as its
+    share ID.
+    """
     return AllocationResult(
         devices=DeviceAllocationResult(
             results=tuple(_build_device_result(each, rng) for each in devices),
@@ -56,7 +58,9 @@ def _build_device_result(chosen: ChosenDevice, rng: Random) -> DeviceRequestAllo
 def _list_requests_with_chosen_devices(
     requests: Sequence[Sequence[ResolvedRequest]], devices: Sequence[ChosenDevice]
 ) -> list[ResolvedRequest]:
-    """Returns the chosen alternative of each request."""
+    """Returns, for each device request, the alternative (such as a ``firstAvailable`` subrequest) that got
+    the devices.
+    """
     names = {chosen.request.name for chosen in devices}
     return [next((each for each in options if each.name in names), options[0]) for options in requests]
 

@@ -42,7 +42,9 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Adding one may requeue any pending pod, whereas updating one may requeue only that pod."""
+    """A pod that has no node yet. When such a pod is added, any pending pod may be requeued. When it is
+    updated, only the pod itself may be requeued.
+    """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"
@@ -103,7 +105,7 @@ ASSIGNED_POD_UPDATE: Final = ClusterEvent(
     | ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM
     | ActionType.UPDATE_OTHER,
 )
-"""An update of any kind to an assigned pod. The hint functions determine what changed."""
+"""The event for any update of a pod that is assigned to a node. The plugins' queueing hints work out what changed."""
 UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.ADD)
 
 
@@ -112,7 +114,9 @@ HintFunction = Callable[[Pod, Any, Any], bool]
 
 
 class ClusterEventWithHint(Struct, frozen=True):
-    """An event and its queueing hint. Without a hint function, every such event requeues the pod."""
+    """A cluster event that may make a rejected pod schedulable, with an optional function that decides
+    whether it does (the queueing hint). Without that function, the event always requeues the pod.
+    """
 
     event: ClusterEvent
     hint: HintFunction | None = None

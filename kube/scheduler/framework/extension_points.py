@@ -39,8 +39,8 @@ _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""The extension points that each plugin implements only upstream. Enabling them is allowed, so that
-kube-scheduler's configuration files stay valid.
+"""For each plugin, the extension points that upstream implements but this scheduler does not. A configuration
+may still enable them, so that kube-scheduler's files stay valid.
 """
 
 

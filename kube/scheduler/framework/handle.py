@@ -24,11 +24,11 @@ async def no_op_sleep(_seconds: float) -> None:
 
 
 class FrameworkHandle(Struct, frozen=True):
-    """The objects that a plugin may use. ``lister`` returns the informer cache for a kind. ``waiting_pods``
-    holds the pods that are waiting for plugins, by UID.
+    """The objects that a scheduler plugin may use. ``lister(kind)`` returns an informer cache.
+    ``waiting_pods`` holds the pods that are waiting for plugins, by UID.
 
-    Call ``lister`` in the plugin's constructor, because scheduling pauses until each requested cache has
-    synced.
+    A plugin should call ``lister`` in its constructor, because scheduling pauses until each requested cache
+    has synced.
     """
 
     columns: NodeColumns
@@ -65,7 +65,7 @@ class LazyPluginFactory(Struct, frozen=True):
     home: str
     needed: Callable[[Pod], bool]
     idle: str = ""
-    """The PostFilter message to use as long as the plugin has not been loaded."""
+    """Until the plugin is loaded, this text stands in for its PostFilter message when a pod is unschedulable."""
 
     def __call__(self, args: Any, handle: FrameworkHandle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
         module, _, name = self.home.partition(":")

@@ -60,7 +60,7 @@ class NodeInfo:
 
 
 class Plugin(Protocol):
-    """The methods of all extension points. A plugin has a ``name`` and only the methods of the points that it
+    """A scheduler plugin. It must have a ``name``, but defines methods only for the extension points that it
     implements. As in kube-scheduler, returning None means success.
     """
 
@@ -70,7 +70,7 @@ class Plugin(Protocol):
     # Queueing
 
     def pre_enqueue(self, pod: Pod) -> Status | None:
-        """Unless this succeeds, the pod stays out of the active queue until it is updated."""
+        """Decides whether the pod may enter the active queue. A rejected pod stays out until it is updated."""
 
     def sort_key(self, pod: Pod, timestamp: float) -> Any:
         """QueueSort: the pod with the smallest key is scheduled first. All profiles use the same plugin."""
@@ -86,8 +86,8 @@ class Plugin(Protocol):
         """Returns a hashable key of the pod fields that the plugin reads (KEP-5598). Pods with equal keys
         share cached results.
 
-        Fields in ``PodSchedulingProperties`` are already covered, so return ``()`` if the plugin reads no
-        others. Return None to disable caching for this pod.
+        The key can omit the fields in ``PodSchedulingProperties``. If the plugin reads only those fields,
+        return ``()``. Return None to disable caching for this pod.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:
@@ -97,14 +97,14 @@ class Plugin(Protocol):
         """
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:
-        """Updates the cycle state after ``added`` was placed on the node at index ``row``. Implement this and
-        ``remove_pod`` if PreFilter counts pods on other nodes.
+        """Updates the cycle state after the pod ``added`` was placed on the node at index ``row``. Implement
+        this method and ``remove_pod`` if the plugin's PreFilter counts pods on other nodes.
 
-        Return True if the change may affect other nodes; Filter then runs again on all nodes. Score always
+        Return True if the change may affect other nodes, so that Filter runs again on all nodes. Score always
         runs again on all feasible nodes.
 
-        If PreFilter returned Skip, neither method is called, and the plugin must not score. PreFilter then
-        does not run again for pods with the same ``sign_pod`` result.
+        If PreFilter returned Skip, ``add_pod`` and ``remove_pod`` are not called, and the plugin must not
+        score. That Skip is reused for all pods with the same ``sign_pod`` result.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...
@@ -117,7 +117,7 @@ class Plugin(Protocol):
     # Scoring
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status | None:
-        """Prepares for scoring. Returning Skip skips the plugin's Score."""
+        """Prepares for scoring. If this returns the status Skip, the plugin's ``score`` method is not called."""
 
     def score(self, state: CycleState, pod: Pod, node: NodeInfo) -> int:
         """Returns a score from 0 to 100, or any number if the plugin has ``normalize_score``."""
@@ -163,7 +163,9 @@ class VectorPlugin:
     rejection: Status
     """The status of rejected nodes, for a plugin that has only one rejection reason."""
     filter_all: Callable[[CycleState, PodInfo, RowView], AnyArray | None]
-    """Returns a code for each node, which is 0 or false if the pod fits. Returns None if the pod fits on all nodes."""
+    """Returns an array with a rejection code for each node, where 0 or False means that the pod fits. Returns
+    None if the pod fits on all nodes.
+    """
     score_all: Callable[[CycleState, PodInfo, RowView], Ints | None]
     """Returns a score for each node, or None if all scores are 0."""
 
@@ -173,13 +175,13 @@ class VectorPlugin:
         return 0 if rejected is None else int(rejected[0])
 
     def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
-        """Return the result of ``score_all`` for one node."""
+        """Returns the score of the node at index ``row``, as ``score_all`` would compute it."""
         scores = self.score_all(state, pod, RowView(columns, np.array([row])))
         return 0 if scores is None else int(scores[0])
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # used by subclasses
-        """Returns a code for each rejected node. ``status_of`` converts the code to a status. Called only if
-        no node fits.
+        """Returns a number for each node that identifies why it was rejected. ``status_of`` converts that
+        number to a Status. Called only if no node fits.
         """
         return np.ones(view.size, np.int64)
 

@@ -36,10 +36,11 @@ DEFAULT_PLUGINS: Final[Mapping[str, int]] = {
 
 
 class Profile(Struct, frozen=True):
-    """A scheduling profile. ``plugins`` maps plugin names to weights, and ``args`` maps them to arguments.
+    """A scheduling profile. ``plugins`` holds each plugin's weight and ``args`` its arguments, by plugin
+    name.
 
-    By default, a plugin runs at every extension point that it implements. ``points`` overrides this per
-    extension point.
+    By default, a plugin runs at every extension point that it implements. The ``points`` field enables or
+    disables plugins at individual extension points.
     """
 
     scheduler_name: str = DEFAULT_SCHEDULER_NAME
@@ -47,8 +48,8 @@ class Profile(Struct, frozen=True):
     args: Mapping[str, Any] = field(default_factory=dict)
     points: Mapping[str, ExtensionPointConfig] = field(default_factory=dict)
     percentage_of_nodes_to_score: int = 0
-    """The percentage of nodes to send to extenders; plugins always score all nodes. 0 selects a default based
-    on the cluster size.
+    """The percentage of nodes that are sent to scheduler extenders, or 0 for a default based on the cluster
+    size. It does not affect plugins, which always score all nodes.
     """
     timeouts: Mapping[str, float] = field(default_factory=dict)
     """Maps plugin names to their PreBind wait timeout in seconds. The default is 600."""

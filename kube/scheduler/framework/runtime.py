@@ -259,8 +259,8 @@ class Framework:
         node_name: str,
         wait: Callable[[Mapping[str, float]], Awaitable[Status]],
     ) -> Status:
-        """Runs the PreBind plugins. ``wait`` takes a timeout in seconds per plugin, and returns when those
-        plugins allow the pod or time out.
+        """Runs the PreBind plugins. If a plugin returns Wait, ``wait({plugin name: timeout in seconds})`` is
+        awaited until the plugin allows the pod or times out.
         """
         for plugin in self.pre_bind:
             status = await plugin.pre_bind(state, pod, node_name) or SUCCESS

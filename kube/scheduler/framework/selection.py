@@ -1,4 +1,6 @@
-"""The plugins that select a node: Filter plugins, grouped by what their results depend on, and Score plugins."""
+"""Helper classes for running a pod's Filter and Score plugins. Filter plugins are grouped by what their
+results depend on.
+"""
 
 from collections.abc import Iterable
 from typing import Any
@@ -27,7 +29,7 @@ class PodFilterPluginGroups:
     ) -> None:
         self.extensions = tuple(each for each in extensions if each.name not in skipped)
         names = self.names = frozenset(each.name for each in self.extensions)
-        """The names of the plugins that count pods across nodes."""
+        """The names of the plugins whose result for one node depends on the pods of other nodes."""
         found = self.all = tuple(each for each in filters if each.name not in skipped)
         self.static = tuple(each for each in found if not each.reads_pods and each.name not in names)
         self.by_row = tuple(each for each in found if each.reads_pods and each.name not in names)

@@ -44,7 +44,7 @@ class DefaultBinder:
             except ApiError as error:
                 is_unknown = is_unknown or _bind_may_have_succeeded(
                     error
-                )  # a failed earlier request may still bind the pod
+                )  # once true, this stays true: an earlier request may still bind the pod
                 if retries == len(_RETRY_DELAYS) or not _is_transient(error):
                     return Status(Code.UNKNOWN if is_unknown else Code.ERROR, (str(error),))
             else:

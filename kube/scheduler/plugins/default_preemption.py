@@ -43,13 +43,13 @@ _GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
     "waiting for the preemption for this pod group to be finished"
 )
 _CACHE_SIZE: Final = 16
-"""The number of distinct pod signatures for which preemption candidates are cached."""
+"""Preemption candidates are cached for this many groups of equivalent pods."""
 PREEMPTION_NOT_HELPFUL_STATUS: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
-    """Returns whether the pod should wait for a lower-priority victim that is still terminating on the node.
-    Always False if preemption can't help on that node.
+    """Returns whether a preempted pod of lower priority is still terminating on the node, so that the pending
+    pod should wait. Always False if preemption can't help on that node.
     """
     trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
@@ -103,8 +103,8 @@ class DefaultPreemption:
         return _PREEMPTION_IN_PROGRESS if pod.spec.scheduling_group is None else _GROUP_PREEMPTION_IN_PROGRESS
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """Returns no events, because the scheduler requeues a preempting pod directly after it has requested
-        the deletion of the victims.
+        """Returns no events. The scheduler itself requeues a preempting pod once it has asked for the victims
+        to be deleted.
         """
         return ()
 
@@ -158,8 +158,8 @@ class DefaultPreemption:
     def _find_candidates(
         self, trial: "PreemptionDryRun", rejected: Diagnosis
     ) -> tuple[list[PreemptionCandidate], Diagnosis]:
-        """Finds enough candidate nodes, starting at a random node, and returns them with a diagnosis of the
-        rejected nodes.
+        """Searches for nodes on which preemption would make room, starting at a random node and stopping once
+        it has enough. Also returns why the other nodes were rejected.
         """
         why = Diagnosis(absent=PREEMPTION_NOT_HELPFUL_STATUS)
         rows = rejected.nodes_rejected_with_code(Code.UNSCHEDULABLE, trial.cache.columns)
@@ -193,13 +193,15 @@ class DefaultPreemption:
         return found, why
 
     def _get_candidate_cache(self, trial: "PreemptionDryRun") -> "_PreemptionCandidateCache":
-        """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets change."""
+        """Returns the cached preemption results of pods with the same scheduling requirements and priority.
+        The cache is reset when nodes or PodDisruptionBudgets change.
+        """
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # Don't reuse the cache if PodGroups exist. A group may be preempted as a whole, so a node's result
-        # can then depend on pods on other nodes.
+        # Don't reuse cached results if PodGroups exist. Preempting one pod may then evict its whole group, so
+        # the result for one node also depends on other nodes.
         if known is None or known.state != state or self._handle.gangs:
             known = _PreemptionCandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:

@@ -63,12 +63,12 @@ class _ClaimsState(Struct, eq=False):
     plan: AllocationPlan | None = None
     """The plan for the chosen node."""
     made: ResourceClaim | None = None
-    """The extended resource claim, once it has been created."""
+    """The ResourceClaim for the pod's extended resources, once it has been created."""
     shared: list[str] = field(default_factory=list)
     """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The UIDs of the claims for which this pod holds an in-memory allocation. The hold ends when the claim
-    is written, or in Unreserve.
+    """The UIDs of the claims whose devices are reserved for this pod in the scheduler's memory. That
+    reservation ends when the allocation is written to the API server, or in Unreserve.
     """
     written: dict[str, ResourceClaim] = field(default_factory=dict)
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""

@@ -30,7 +30,7 @@ from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
 POD_GROUP_SCHEDULED_CONDITION: Final = "PodGroupInitiallyScheduled"
-"""The PodGroup condition type. Once it is True, it never changes."""
+"""The type of the condition that says that a PodGroup has been scheduled. Once it is True, it never changes."""
 
 _CONDITION_REASON_BY_RESULT: Final = {
     "scheduled": "Scheduled",
@@ -116,8 +116,8 @@ class GangScheduling:
         yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._group_change_may_help)
 
     def _completes_gang(self, pod: Pod, _old: Any, new: Pod) -> bool:
-        """Returns whether the new pod completes the waiting pod's gang. The result is cached, because this
-        runs for every waiting pod.
+        """Returns whether the pod ``new`` belongs to the same gang as the waiting ``pod``, and the gang now
+        has enough pods. The result is cached, because this runs for every waiting pod.
         """
         joined, members, count, is_complete = self._joined
         if new is not joined or len(members) != count:

@@ -61,14 +61,16 @@ class InterPodAffinity(VectorPlugin):
         self._terms = handle.columns.affinity
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """Parses the pod's terms early, so that the namespace watch is ready by the time the pod is scheduled."""
+        """Parses the pod's affinity terms early. A term with a namespace selector starts a watch on
+        Namespaces, which should be ready by the time the pod is scheduled.
+        """
         if pod.spec.affinity is not None:
             self._terms.get_pod_terms(pod)
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Returns the pod's signature. Two pods get the same signature if they have the same affinity terms
-        and match the same terms of existing pods.
+        """Returns the key under which this plugin's results for the pod are cached. Two pods get the same key
+        if they have the same affinity terms and match the same terms of existing pods.
         """
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
@@ -175,11 +177,13 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. That is the
-        case if the assigned pod:
+        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable.
+
+        The change may help if the assigned pod:
         - starts to match the affinity of ``pod``
         - stops having an anti-affinity conflict with ``pod``
-        - stops matching an affinity that ``pod`` itself matches (the first matching pod may go anywhere)
+        - stops matching the affinity of ``pod``, while ``pod`` matches its own affinity. If no other pod
+          matches, ``pod`` may then go anywhere.
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (

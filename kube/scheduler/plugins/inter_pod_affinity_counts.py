@@ -15,10 +15,11 @@ _UNREACHABLE_DOMAIN_SIZE: Final = 1 << 40
 
 
 class TopologyDomainCounts:
-    """A count for each domain of a topology key, such as each zone. Nodes without the key are in domain 0,
-    whose count stays 0.
+    """Holds one count per topology domain, such as per zone. Nodes without the topology label belong to
+    domain 0, whose count stays 0.
 
-    Changes in a domain with fewer than ``reach`` nodes are never reported as affecting other nodes.
+    ``reach`` is the minimum number of nodes that a domain must have for ``add`` to report that other nodes
+    are affected.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -69,14 +70,14 @@ class AffinityCounts:
         self.hostile: dict[str, TopologyDomainCounts] = {}
         """Counts the existing pods whose required anti-affinity matches the pod being scheduled."""
         self.liked: dict[str, TopologyDomainCounts] = {}
-        """Sums the weights of the preferred terms that match."""
+        """The summed weights of the matching preferred (anti-)affinity terms, by topology key."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """Pairs of (affinity terms of the pending pod, the counts to update for each existing pod that
-        matches them all).
+        """Each entry pairs some affinity terms of the pending pod with the counters to update for every
+        existing pod that matches all of those terms.
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """Maps the affinity terms of an existing pod to the counts that they contribute to. Only terms that
-        select the pending pod contribute.
+        """Maps the affinity terms of an existing pod to the per-domain counters that such a pod adds to. Only
+        terms that match the pod being scheduled are included.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_terms_match_pod(terms.affinity, pod)
@@ -104,9 +105,9 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # A change affects other nodes only in a domain with at least ``reach`` nodes. For required
-            # affinity, one node is enough: the first or last matching pod affects all nodes (see
-            # ``only_pod_matching_own_affinity``).
+            # ``reach`` is the smallest topology domain, in nodes, in which a pod change can affect other
+            # nodes. It is 1 for required affinity, because adding the first or removing the last matching pod
+            # affects all nodes (see ``only_pod_matching_own_affinity``).
             reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
@@ -136,7 +137,9 @@ class AffinityCounts:
     def _matching_pod_counts_by_node(
         self, terms: tuple[ParsedAffinityTerm, ...]
     ) -> Iterable[Mapping[int, int]]:
-        """Yields {node index: pod count} for each group of pods that matches all of these terms."""
+        """Finds the groups of pods that match all of the affinity ``terms``, and yields ``{node index: pod
+        count}`` for each group.
+        """
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:
@@ -146,7 +149,9 @@ class AffinityCounts:
                 )
 
     def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
-        """Counts an added (1) or removed (-1) pod. Returns whether that affects nodes other than its own."""
+        """Updates the counts for a pod that was added to (``number`` is 1) or removed from (-1) the node at
+        index ``row``. Returns whether other nodes are affected too.
+        """
         reaches_far = False
         for terms, shares in self._of_selected:
             if self._known.all_terms_match_pod(terms, pod):

@@ -68,8 +68,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _precompute_node_balance_scores(self, rows: list[int] | None) -> None:
-        """Precomputes the pod-independent part of the score, ``50 - current balance``. ``rows`` holds the
-        node indexes, or None for all nodes.
+        """Precomputes the part of each node's score that is the same for all pods: 50 minus the node's
+        current balance score. ``rows`` holds the indexes of the nodes to update, or is None for all nodes.
         """
         usage = self._usage
         if rows is None:

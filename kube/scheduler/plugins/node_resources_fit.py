@@ -47,9 +47,7 @@ _POD_DELETE_OR_SCALE_DOWN_EVENT: Final = ClusterEvent(
 )
 _DEVICE_CLASS_EVENT: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
 _REQUESTS_STATE_KEY: Final = "NodeResourcesFit requests"
-"""The CycleState key under which ``filter_row`` caches the pod's resource requests, together with the nodes'
-amounts of those resources.
-"""
+"""The CycleState key that caches the pod's resource requests and the nodes' amounts of the requested resources."""
 _PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
@@ -64,7 +62,7 @@ class UtilizationShapePoint(Struct, frozen=True):
 
 class NodeResourcesFitArgs(Struct, frozen=True):
     """The plugin's arguments. ``shape`` is the scoring curve of the RequestedToCapacityRatio strategy, sorted
-    by utilization. The ignore lists apply only to extended resources.
+    by utilization. Only extended resources can be ignored.
     """
 
     strategy: Strategy = "LeastAllocated"

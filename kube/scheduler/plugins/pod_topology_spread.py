@@ -84,7 +84,7 @@ class SpreadCounts:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
             self.verdicts = self._compute_filter_result_per_domain()
-            """The filter result for the nodes of each domain, as an index into ``_STATUS_BY_FILTER_CODE``."""
+            """The Filter result for each topology domain. Each value is an index into ``_STATUS_BY_FILTER_CODE``."""
 
     def matches_pod(self, pod: Pod) -> bool:
         """Returns whether the pod counts for the constraint. Terminating pods do not count, and an empty
@@ -131,8 +131,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # If the per-domain pod limit changed, it changed by one. Other domains are then affected only if
-        # their pod count equals the higher of the two limits.
+        # The maximum number of pods per domain changes by at most one. That affects only the domains whose
+        # pod count equals the old or the new maximum, whichever is higher.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_result_per_domain()
             changed = np.flatnonzero(old != self.verdicts).tolist()
@@ -273,7 +273,9 @@ class PodTopologySpread(VectorPlugin):
         return [] if constraints is None else [each for each in constraints.items if each.is_hard]
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether a pod started or stopped matching the selector of a hard constraint."""
+        """Returns whether the change from ``old`` to ``new`` makes that pod start or stop matching one of
+        ``pod``'s DoNotSchedule spread constraints.
+        """
         if any(each is not None and each.metadata.namespace != pod.metadata.namespace for each in (old, new)):
             return False
 

@@ -65,8 +65,8 @@ class ParsedSpreadConstraint(Struct, frozen=True):
 
 
 class PodSpreadConstraints(Struct, frozen=True, cache_hash=True):
-    """A pod's spread constraints, usable as a cache key. If ``needs_all_keys`` is true, nodes that lack any
-    topology key get no score.
+    """A pod's topology spread constraints, usable as a cache key. If ``needs_all_keys`` is true, a node is
+    scored only if it has all of the constraints' topology keys.
     """
 
     namespace: str

@@ -85,8 +85,8 @@ class GangPreemption:
         return self._select_victims(lower)
 
     def _is_terminating_victim(self, unit: PreemptionVictimGroup) -> bool:
-        """Returns whether any pod in ``unit`` was preempted and is still terminating on a node nominated for
-        this group.
+        """Returns whether a preempted pod in ``unit`` is still terminating on one of the nodes nominated for
+        the pending gang.
         """
         nominated = self._gang.nominated
         return bool(nominated) and any(
@@ -155,7 +155,9 @@ class GangPreemption:
         self._members.append(_PlacedGangMember(info, row, trial, reaches_far))
 
     def _group_pods_still_fit(self, unit: PreemptionVictimGroup) -> bool:
-        """Returns whether the group's pods still fit on their nodes after ``unit`` was added back."""
+        """Returns whether the PodGroup's pods still fit on their nodes after the potential victims in
+        ``unit`` were added back.
+        """
         rows = {row for row, _ in self._pods_with_node_indexes(unit)}
         return all(
             self._member_fits(member) for member in self._members if member.row in rows or member.reaches_far

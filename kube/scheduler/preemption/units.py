@@ -38,8 +38,8 @@ class PreemptionVictimGroup(Struct, frozen=True, eq=False):
 
 
 class VictimGroupFinder:
-    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as
-    ``FrameworkHandle.gangs`` does.
+    """Groups the pods that must be preempted together. ``members`` maps each PodGroup to its pods, in the
+    same format as ``FrameworkHandle.gangs``.
     """
 
     def __init__(
@@ -50,8 +50,8 @@ class VictimGroupFinder:
         self._cache = cache
 
     def build_victim_groups(self, pods: Iterable[Pod]) -> list[PreemptionVictimGroup]:
-        """Returns the distinct preemption units of these assigned pods. A unit may include pods on other
-        nodes.
+        """Splits these assigned pods into groups that can only be preempted together. Such a group may also
+        include pods on other nodes.
         """
         found: list[PreemptionVictimGroup] = []
         whole = set[str]()

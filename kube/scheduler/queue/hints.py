@@ -1,4 +1,6 @@
-"""Decides which waiting pods an event may help, with the hints of the plugins that rejected them (KEP-4247)."""
+"""Decides which unschedulable pods to retry after a cluster event, using the queueing hints of the plugins
+that rejected them (KEP-4247).
+"""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -20,8 +22,8 @@ Listeners = tuple[tuple[str, ClusterEventWithHint], ...]
 
 class QueueingHints:
     def __init__(self, by_scheduler: Mapping[str, Hints]) -> None:
-        """``by_scheduler`` holds the hints of each profile separately, because plugin arguments can differ
-        between profiles.
+        """``by_scheduler`` maps each scheduler profile's name to its queueing hints. Profiles can't share
+        hints, because their plugin arguments can differ.
         """
         self._by_scheduler: dict[str, Hints] = {}
         self._listeners: dict[tuple[str, frozenset[str], ClusterEvent], Listeners] = {}

@@ -40,5 +40,7 @@ class PodHeap:
         return None
 
     def tickets(self) -> Iterator[int]:
-        """Returns the tickets of all entries, including stale entries."""
+        """Returns the ``ticket`` number of each heap entry, including outdated entries that have not been
+        dropped yet.
+        """
         return (ticket for _, ticket, _ in self._entries)

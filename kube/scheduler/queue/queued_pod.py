@@ -17,7 +17,9 @@ class SubQueueName(StrEnum):
 
 
 ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = SubQueueName
-"""Aliases for hot paths: on Python 3.11, looking up ``SubQueueName.ACTIVE`` is ten times slower."""
+"""Module-level aliases of the enum members, for speed. On Python 3.11, looking up ``SubQueueName.ACTIVE`` is
+ten times slower than looking up ``ACTIVE``.
+"""
 
 
 class QueuedPod(Struct, eq=False):
@@ -32,7 +34,7 @@ class QueuedPod(Struct, eq=False):
     rejections: int = 0
     """The number of attempts in which the pod fit on no node."""
     errors: int = 0
-    """The number of attempts that failed with an error, counted since the pod was last found unschedulable.
+    """The number of scheduling attempts that failed with an error since the pod was last found unschedulable.
     After an error, the pod always waits for its full back-off.
     """
     binding: Any = None
@@ -48,9 +50,13 @@ class QueuedPod(Struct, eq=False):
     rejectors: frozenset[str] = frozenset()
     """The plugins that rejected the pod in the last attempt, plus the PreEnqueue plugin that gates the pod, if any."""
     pending: frozenset[str] = frozenset()
-    """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
+    """The plugins that rejected the pod with the status Pending. A cluster event that one of them waits for
+    requeues the pod without a back-off.
+    """
     gate: str = ""
     """The PreEnqueue plugin that keeps the pod out of the active queue."""
     place: SubQueueName = IN_FLIGHT
     ticket: int = 0
-    """Identifies the pod's current heap entry. Entries with other tickets are stale."""
+    """A number that identifies the pod's current heap entry. Heap entries for this pod with any other number
+    are outdated.
+    """

@@ -1,9 +1,10 @@
 """The scheduling queue with three parts: active pods, pods that back off, and unschedulable pods.
 
-The back-off grows with each failed attempt, by default from 1 s to 10 s. An idle scheduler pops pods early,
-unless an error caused the back-off (KEP-5142). Unschedulable pods wait for an event that may help them
-(KEP-4247), for at most 5 minutes. ``now`` is in seconds on a monotonic clock. Semantics:
-pkg/scheduler/backend/queue.
+The back-off grows with each failed attempt, by default from 1 s to 10 s. An idle scheduler retries a pod
+before its back-off ends, unless an error caused the back-off (KEP-5142). Unschedulable pods wait for an event
+that may help them (KEP-4247), for at most 5 minutes.
+
+``now`` arguments are in seconds on a monotonic clock. Semantics: pkg/scheduler/backend/queue.
 """
 
 from collections import Counter, deque
@@ -33,16 +34,17 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_UNSCHEDULABLE_SECONDS: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""After this many rejections without a cluster event, an idle scheduler stops popping pods early from the
-back-off queue. Otherwise each event would retry all waiting pods, which takes quadratic time.
+"""An idle scheduler retries pods before their back-off ends, until there have been this many rejections since
+the last cluster event. Without the limit, each event would retry all waiting pods, which takes quadratic
+time.
 """
 _MAX_EVENTS: Final = 256
 """The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
 skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""To save memory, a cluster event is not kept if its old object exceeds this size. Pods in flight during such
-an event skip the queueing hints and go straight to back-off if they fail.
+"""To save memory, a cluster event is not kept if the previous version of its object exceeds this size. A pod
+that was being scheduled during such an event goes straight to back-off if the attempt fails.
 """
 
 _SUBQUEUES_WAITING_FOR_EVENTS: Final = (UNSCHEDULABLE, GATED)
@@ -71,8 +73,8 @@ class SchedulingQueue:
         self._pods: dict[str, QueuedPod] = {}
         self._active = PodHeap(self._pods)
         self._failed = PodHeap(self._pods)
-        """Pods that are ready to be popped, but for which a plugin raised an error. They are kept out of
-        ``_active``, because they may have no sort key.
+        """Pods for which a plugin raised an error while they were entering the active queue. They have their
+        own heap, because they may have no sort key.
         """
         self._backoff = BackoffQueue(self._pods, initial_backoff, max_backoff)
         self._unschedulable = UnschedulablePods(self.hints)
@@ -81,7 +83,7 @@ class SchedulingQueue:
         self._recent: deque[tuple[ClusterEvent, Any, Any]] = deque(maxlen=_MAX_EVENTS)
         """The most recent cluster events that arrived while a pod was being scheduled."""
         self._rejections = 0
-        """The number of rejections since the last event."""
+        """The number of scheduling attempts that plugins have rejected since the last cluster event."""
         self.counts = dict.fromkeys(SubQueueName, 0)
         self.incoming = Counter[tuple[str, str]]()
         """Counts the pods that entered each part of the queue, by (queue, event)."""
@@ -100,7 +102,7 @@ class SchedulingQueue:
 
     @property
     def has_unschedulable_pods(self) -> bool:
-        """Whether any pod waits for an event."""
+        """Whether any pod is unschedulable and waiting for a change in the cluster."""
         return bool(self._unschedulable)
 
     # Updates from the API

@@ -42,7 +42,9 @@ class UnschedulablePods:
         self._users.add(queued)
 
     def remove(self, queued: QueuedPod) -> None:
-        """Removes a pod. Must be called before its ``place``, ``gate`` or ``rejectors`` change."""
+        """Removes a pod. Call this before changing ``queued.place``, ``queued.gate`` or ``queued.rejectors``,
+        because the pod is indexed by them.
+        """
         uid, key = queued.pod.metadata.uid, _unschedulable_group_key(queued)
         group = self._groups[key]
         del group[uid]
@@ -111,7 +113,7 @@ class PodsByClaim:
                 self._users.pop(claim, None)
 
     def pods_using_claim(self, event: ClusterEvent, obj: Any) -> Mapping[str, QueuedPod] | None:
-        """Returns the pods that use the event's claim, by UID, or None if the object is not a claim."""
+        """Returns the pods that use ``obj``, by UID, if it is a PVC or ResourceClaim. Returns None for other kinds."""
         if event.resource not in _CLAIM_KINDS:
             return None
         return self._users.get((event.resource, obj.metadata.namespace, obj.metadata.name), {})

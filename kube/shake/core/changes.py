@@ -71,8 +71,8 @@ def partition_sample_custom_resources(
         if (found := schemas.get((obj["apiVersion"], obj["kind"]))) is None:
             others.append(obj)
             continue
-        # kubebuilder's samples end with an empty "spec:", which parses as null. Replace it with {}, and let
-        # ``apply_merge_patch`` drop the other nulls.
+        # kubebuilder's sample manifests end with an empty "spec:", which parses as null. Turn it into {}.
+        # Applying the manifest as a merge patch then removes all other nulls.
         manifest = apply_merge_patch({}, obj | {"spec": {}} if obj.get("spec", {}) is None else obj)
         if not isinstance(metadata := manifest.get("metadata"), dict) or not metadata.get("name"):
             raise ValueError(f"a sample of the kind {obj['kind']} has no metadata.name")
@@ -102,7 +102,7 @@ def iter_storage_class_names(value: Any, field: str = "") -> Iterator[str]:
 
 
 def generate_single_field_changes(sample: SampleCustomResource) -> list[SampleFieldChange]:
-    """Returns single-field changes to the sample, sorted by rank."""
+    """Returns changes that each modify one field of the sample custom resource, in the order in which to try them."""
     old = {"spec": {}, **without_metadata_and_status(sample.manifest)}
     schema = {
         "properties": without_metadata_and_status(sample.schema.get("properties", {})),
@@ -166,8 +166,8 @@ def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[
 
 
 def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
-    """Yields (key or index, schema, is optional) for each child that may be changed or added. In a list or
-    map, only the last existing entry may be changed.
+    """Yields (key or index, schema, is optional) for each field or item of ``value`` that a test may change
+    or add. For a list or map, these are only its last entry and one new entry.
     """
     if isinstance(value, list):
         if value:

@@ -1,6 +1,6 @@
-"""Recognizes an operator's failed connections to the cluster's pods and Services in its log.
+"""Searches an operator's log for failed connections to the cluster's pods and Services.
 
-Simulated pods run no servers, so an operator can't carry out a change for which it has to talk to them.
+Simulated pods run no servers, so the operator can't complete a change that requires connecting to them.
 """
 
 import re
@@ -23,7 +23,8 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
     """Returns the log lines that report a failed connection to a pod or Service. The key is the line without
     times, IDs and other numbers, so that runs can be compared.
     """
-    # ``mask_text`` replaces only addresses in the cluster's ranges with <address>.
+    # "<address>" matches pod and Service IPs, because ``mask_text`` below replaces IPs in the cluster's
+    # ranges with that string.
     patterns = ["<address>", r"\.svc\b"]
     for ref in (ref for ref, _ in run.objects if ref.kind == "Service"):
         name = re.escape(ref.name)

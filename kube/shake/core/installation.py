@@ -21,8 +21,8 @@ _LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|127\.0\.0\.1|\[::\])?
 
 
 class OperatorDeployment(Struct, frozen=True, kw_only=True):
-    """The operator's container and its workload. ``workload`` has the form ``deployment/web``. ``container``
-    is the original spec, including probes.
+    """Where the manifests deploy the operator. ``workload`` is a name such as ``deployment/web``.
+    ``container`` is the operator's unmodified container spec, including its probes.
     """
 
     namespace: str
@@ -82,8 +82,10 @@ def find_manager_image(objects: Sequence[Json]) -> str | None:
 def prepare_operator_deployment(
     objects: Sequence[Json], image: str, fits: Callable[[str], bool]
 ) -> OperatorDeployment:
-    """Finds the operator's container by calling ``fits`` on each image, and adapts it so that the operator
-    can be killed and restarted. Raises ValueError unless exactly one container matches.
+    """Finds the operator's container and adapts it so that the operator can be killed and restarted.
+
+    ``fits`` returns whether an image name is the operator's. Raises ValueError unless exactly one container
+    has such an image.
     """
     containers = list(_iter_workload_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]
@@ -120,7 +122,7 @@ def get_api_group(obj: Json) -> str:
 
 
 def missing_add_ons(objects: Sequence[Json]) -> set[str]:
-    """Returns the groups in ``ADD_ONS`` that have no CRD among the objects."""
+    """Returns the API groups of the expected add-ons, such as cert-manager, for which ``objects`` contains no CRD."""
     crds = (each for each in objects if each["kind"] == "CustomResourceDefinition")
     return {*ADD_ONS} - {_get_nested_field(each, "spec", "group") for each in crds}
 

@@ -21,8 +21,8 @@ def parse_known_findings(content: bytes) -> KnownFindings:
 
 
 def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
-    """Returns new content for the known-findings file that accepts all findings in ``result``. Existing
-    entries are kept for trials that did not run, such as those of other shards.
+    """Returns the new content of the known-findings file, in which every finding in ``result`` is listed as
+    accepted. Existing entries are kept for fault-injection trials that did not run.
     """
     clean = {each.trial for each in result.outcomes if each.verdict == "clean"}
     accepted = {trial: whats for trial, whats in known.items() if trial not in clean}

@@ -19,40 +19,44 @@ from kube.shake.core.injection import FaultInjectionState, FaultStage
 from kube.shake.core.records import OperatorTiming
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
-"""The number of clock ticks per quiet period. The cluster counts as settled after one such period without writes."""
+"""The number of clock ticks in one quiet period, which is the time without writes after which the cluster
+counts as settled.
+"""
 _BUSY_TICK_FRACTION: Final = 0.1
-"""While the API server or a process is busy, each tick advances the clock by only this fraction. The clock
-must not stop entirely, or a run with a constantly busy operator would never end.
+"""While the API server or a process is busy, the trial's clock runs at this fraction of its normal speed. If
+it stopped entirely, a run with a constantly busy operator would never end.
 """
 _MAX_PAUSE_SECONDS: Final = 3.0
-"""How long a fault may keep the operator down or withhold watch events, in seconds. The operator's polling
-period is added to this limit.
+"""How many seconds an injected fault may keep the operator down or withhold its watch events. For an operator
+that polls, the limit is extended by its polling period.
 """
 _MAX_TOTAL_LAG_SECONDS: Final = 10.0
-"""The maximum total delay of watches between two writes by the test, in seconds. Longer delays could make the
-test time out.
+"""The maximum total seconds for which watch events are withheld between two of the test's writes. Longer
+delays could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""The ``hide`` fault withholds a short-lived object state from the operator. It may last this many times the
-state's usual lifetime; any longer and the test could time out.
+"""Limits how long the ``hide`` fault keeps a short-lived object state from the operator, as a multiple of
+that state's usual lifetime. A longer fault could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
-"""The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
+"""Replaces ``_MAX_HIDDEN_LIFETIMES`` while the test is not running. It limits how long watch events are
+withheld from the operator.
+"""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
-"""The maximum extra wait, in seconds, to confirm the operator's polling period."""
+"""The maximum extra seconds that a run waits to confirm how often the operator polls."""
 _TEST_TIMEOUT_MULTIPLIER: Final = 10
 """The test's total time limit, as a multiple of the ``timeout`` setting. The test is also stopped if no
 object changes for ``timeout`` seconds.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
-"""A run with more changes than this is assumed to be in an endless loop."""
+"""If objects change more often than this in one test run, the run is assumed to be in an endless loop."""
 _TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
 NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
-"""The message for a test that failed after watch events were long withheld from the operator. The test may
-just have timed out, so the trial is repeated with a shorter fault instead of reporting a bug.
+"""The message for a test that failed after watch events were hidden from the operator for a long time. The
+test may just have timed out, so it is rerun with a shorter delay instead of being reported as a bug.
 """
 
 
@@ -81,32 +85,38 @@ class TrialCommand(Enum):
     RESTART = auto()
     """Start the operator again."""
     CATCH_UP = auto()
-    """Deliver the events that were held back."""
+    """Deliver the watch events that were withheld from the operator."""
     COMPARE = auto()
-    """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
+    """Compare the cluster state with that of the fault-free runs, and pass the result to
+    ``record_baseline_comparison``.
+    """
     CHECKPOINT = auto()
-    """Record the cluster state while a delete request from the test is held back. Then let the request
-    proceed, unless the trial has failed.
+    """Record the cluster state before the test deletes an object. The delete request waits meanwhile, and
+    continues afterwards unless the run has failed.
     """
     FINISH = auto()
 
 
 class TrialTimeouts(Struct, frozen=True, kw_only=True):
-    """Timeouts in seconds. ``patience`` is how long an idle operator is given to recover from an unexpected state."""
+    """The timeouts of one test run, in seconds. ``patience`` is how long to wait for an idle operator to
+    correct an unexpected cluster state.
+    """
 
     quiet: float
     patience: float
     timeout: float
     pace: OperatorTiming = OperatorTiming()
     lifetime: float = 0.0
-    """The usual lifetime of the object state that the ``hide`` fault conceals."""
+    """The seconds for which the object state that is hidden from the operator (the ``hide`` fault) normally
+    lasts before it changes again.
+    """
 
 
 class OperatorAndTestStatus(Struct, frozen=True, kw_only=True):
-    """The status of the operator and the test at one tick.
+    """The status of the operator process and the test process at one moment.
 
-    An ``*_ending`` field is None while the process runs, "" if it succeeded, and otherwise a description of
-    the failure.
+    ``operator_ending`` and ``test_ending`` are None while the process runs, "" if it succeeded, and otherwise
+    describe its failure.
     """
 
     has_called: bool = True
@@ -126,7 +136,7 @@ class RunFailedError(Exception):
 
 
 class TrialStateMachine:
-    """The state machine of one run. Create it immediately after starting the operator."""
+    """The state machine for one test run of an operator. Create it immediately after starting the operator."""
 
     def __init__(self, limits: TrialTimeouts, injection: FaultInjectionState) -> None:
         self.phase = TrialPhase.CONNECTING
@@ -156,13 +166,15 @@ class TrialStateMachine:
         self._lag_seconds_left = _MAX_TOTAL_LAG_SECONDS
         self._changes = self._restarts = self._test_steps = 0
         self._has_hidden_long = False
-        """Whether the ``hide`` fault has lasted so long that the test's own timeouts may have expired."""
+        """Whether watch events were hidden from the operator for so long that the test's own timeouts may
+        have expired.
+        """
         self._is_rewound = False
         """Whether the operator has already been served outdated state (the ``stale`` fault) in this settling phase."""
 
     def tick(self, changes: int, *, is_busy: bool) -> None:
-        """Advances the clock. ``changes`` is the total number of writes that changed an object. Raises
-        RunFailedError if the cluster never settles.
+        """Advances the run's clock by one tick. ``changes`` is the number of writes so far that changed an
+        object. Raises RunFailedError if objects never stop changing.
         """
         self._now += self.tick_seconds * (_BUSY_TICK_FRACTION if is_busy else 1)
         if changes > self._changes:
@@ -175,15 +187,15 @@ class TrialStateMachine:
                 raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
     def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
-        """Records the result of a comparison with the baseline.
+        """Records whether the cluster's state matches the baseline runs, which had no faults (``is_usual``).
 
-        ``timers`` is the seconds left on the cluster's pending timers. ``period`` is the operator's measured
-        polling period.
+        ``timers`` is the seconds until pending timers may have changed the state. ``period`` is the
+        operator's measured polling period.
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # If the polling period is much longer than previously measured, wait for more polls. The true period
-        # may be longer still, because the measurement may have begun between two polls.
+        # If the operator's polling period is much longer than at the last check, wait for a few more polls.
+        # The true period may be even longer, because measuring may have begun between two polls.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4
@@ -307,7 +319,8 @@ class TrialStateMachine:
         if injection.stage is FaultStage.NOTHING or (
             injection.old_revision and not self._is_operator_ready(seen)
         ):
-            return None  # no active fault, or the operator is still reading the stale state
+            # no fault is active, or the operator is still loading the outdated state that the fault serves it
+            return None
         if self._paused_since is None:
             self._reset_quiet_timer()
             self._paused_since = self._silent_since

@@ -32,7 +32,7 @@ _ALWAYS_IGNORED: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    # copied from the owner, whose annotations at that moment depend on timing
+    # A ControllerRevision copies its owner's annotations when it is created, so they depend on timing.
     "ControllerRevision:metadata.annotations",
     "apiVersion",
     "metadata.managedFields",

@@ -1,5 +1,5 @@
-"""Detects fields that differ regardless of the fault, such as counters, and suggests ``--ignore`` patterns
-for them.
+"""Detects object fields, such as counters, that differ between test runs whichever fault is injected.
+Suggests ``--ignore`` patterns for these fields.
 """
 
 import shlex
@@ -14,7 +14,9 @@ from kube.shake.core.report import format_count
 class NoisyFieldDetector:
     def __init__(self) -> None:
         self._faults: dict[str, set[PlannedFault]] = {}
-        """Maps each field's ignore pattern to the faults after which the field differed."""
+        """Maps a field to the injected faults after which it had an unexpected value. The key is the
+        ``--ignore`` pattern for that field.
+        """
         self._early: set[Difference] = set()
 
     def add(self, fault: PlannedFault, found: Iterable[Difference]) -> None:

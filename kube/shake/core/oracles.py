@@ -1,5 +1,7 @@
-"""Checks that the cluster state depends only on a custom resource's current spec, not on earlier specs. The
-two checks come from the operator testing tool Acto, and inject no fault.
+"""Checks that an operator reaches the same cluster state for a custom resource's spec, whatever the spec was
+before.
+
+The checks come from the operator testing tool Acto. They inject no faults.
 """
 
 import re
@@ -25,7 +27,9 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""Patterns for the objects and fields to ignore, because they record past changes by design."""
+"""Patterns for the objects and fields that record past changes. They are ignored when an updated custom
+resource is compared with a newly created one.
+"""
 _UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
@@ -37,10 +41,12 @@ _CONDITION_DIFFERENCE_PATTERN: Final = re.compile(r" differs in status\.conditio
 
 
 class SpecChangeTestRuns(Struct, frozen=True, kw_only=True):
-    """The two runs that test one change to a sample custom resource:
-    - ``changed`` applies the change and then reverts it. The cluster state is recorded before each step.
-    - ``fresh`` creates the resource with the change already made. It is None if the server rejected the
-      change or the new object.
+    """The two runs that test one change to a sample custom resource.
+
+    - ``changed``: the run that applies the change and then reverts it. The cluster state is recorded before
+      each step.
+    - ``fresh``: the run that creates the resource with the change already made. It is None if the server
+      rejected the change or the new object.
     """
 
     sample: ObjectRef
@@ -51,8 +57,11 @@ class SpecChangeTestRuns(Struct, frozen=True, kw_only=True):
 
 
 class UpdateVersusCreateComparer:
-    """Checks that the cluster state depends only on a custom resource's current spec, not on earlier ones.
-    ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``.
+    """Checks that the cluster state depends only on a custom resource's current spec, not on its earlier
+    specs.
+
+    ``learned`` holds the recorded runs without faults. ``masks`` selects the fields to ignore, and must
+    include ``HISTORY_PATTERNS``.
     """
 
     def __init__(self, learned: Sequence[RecordedRun], masks: VolatileFieldMasks) -> None:
@@ -65,8 +74,9 @@ class UpdateVersusCreateComparer:
     def find_differences(
         self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
     ) -> list[Difference]:
-        """Returns the differences common to all ``experiments``, which are repeated tests of one spec change.
-        ``beside`` only supplies more cluster states to compare against.
+        """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
+        change. The tests in ``beside`` are not checked, and only supply more cluster states to compare
+        against.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -78,11 +88,12 @@ class UpdateVersusCreateComparer:
     def find_causal_connection_error(
         self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
     ) -> str:
-        """Returns the log line of a failed connection to a simulated pod that may explain the differences in
-        ``found``, or "".
+        """Returns a line from the operator's log about a failed connection to a simulated pod, if that
+        failure may explain the state differences in ``found``. Otherwise returns "".
 
         Many operators log such errors all the time and still work, so an error counts in only two cases:
-        - The error is new.
+        - The error is new: it was logged neither before the spec change nor in a run that began with the
+          changed spec.
         - A workload differs, and the operator has not tried to write any workload of that kind.
 
         A connection error never explains a crash or an RBAC denial.
@@ -90,8 +101,8 @@ class UpdateVersusCreateComparer:
         changed, fresh = experiment.changed, experiment.fresh
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
-        # Find the first step with a difference: applying the change (0) or reverting it (1). Errors in a
-        # later step can't be the cause.
+        # The test first changes the spec (step 0) and then reverts it (step 1). Only errors up to the first
+        # step that shows a difference can have caused that difference.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         errors = find_failed_connections(after, self._masks)
@@ -132,8 +143,8 @@ class UpdateVersusCreateComparer:
     ) -> Iterator[Difference]:
         """Yields the differences between the ``expected`` and ``reached`` cluster states.
 
-        Only objects written by the operator or the test are compared. Others, such as old ReplicaSets and
-        PVCs, may remain by design.
+        Only objects written by the operator or the test are compared. Other objects, such as old ReplicaSets
+        and PVCs, are often left behind on purpose.
         """
         name = self._names.normalize
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
@@ -142,14 +153,13 @@ class UpdateVersusCreateComparer:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # If the expected state has unready pods, a rollout can stall through no fault of the operator.
-        # Differences in status are then ignored.
+        # If even the expected state has unready pods, a rollout may be stuck for reasons outside the
+        # operator's control. In that case, ignore differences in status.
         is_stalled = any(map(_count_unready_pods, expected))
         for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
         ):
-            # An extra condition is not a bug, because operators usually keep a condition once they have set
-            # it.
+            # An extra status condition is not a bug, because operators rarely remove a condition.
             is_history = _CONDITION_DIFFERENCE_PATTERN.search(each.what) and each.detail.endswith(
                 " instead of nothing"
             )
@@ -159,8 +169,9 @@ class UpdateVersusCreateComparer:
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
-    """Drops differences in the custom resource's annotations, and in the same annotations on other objects.
-    Operators use annotations to remember past state, such as the last applied object.
+    """Ignores differences in the annotations of the custom resource ``sample``, and in the same annotations
+    on other objects. These may differ harmlessly, because operators use them to remember past state, such as
+    the last applied object.
     """
     prefix = f"{sample} differs in metadata.annotations."
     suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))
@@ -181,7 +192,9 @@ def _count_unready_pods(run: RecordedRun) -> int:
 
 
 def _count_error_keywords_in_status(sample: ObjectRef, run: RecordedRun) -> int:
-    """Counts the words that signal a rejected change in the sample's status and in its Warning events."""
+    """Counts words such as "invalid" and "forbidden" in the status and the Warning events of the custom
+    resource ``sample``.
+    """
     texts = [
         each.get("status")
         for each in _decode_objects(run, sample.kind)
@@ -198,7 +211,9 @@ def _count_error_keywords_in_status(sample: ObjectRef, run: RecordedRun) -> int:
 
 
 def is_change_rejected(experiment: SpecChangeTestRuns) -> bool:
-    """Returns whether the server rejected the change or the operator reported that it will not apply it."""
+    """Returns whether a test's spec change was rejected, either by the API server or by the operator through
+    an error in the object's status.
+    """
     if not experiment.is_accepted:
         return True
     before, after = experiment.changed.checkpoints[:2]

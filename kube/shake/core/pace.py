@@ -1,5 +1,5 @@
-"""Measures an operator's startup delay and polling period, and estimates how long the cluster's own timers
-may still run.
+"""Measures an operator's startup delay and polling period, and estimates how long timers in the cluster's own
+components may keep running.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,11 +11,13 @@ import msgspec
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 _UNDECLARED_DELAY_SECONDS: Final = 30.0
-"""The seconds allowed for delays that can't be read from the objects, such as simulated container delays,
-probe periods and back-offs.
+"""Extra seconds to wait for delays that no API object declares, such as simulated container delays, probe
+periods and back-offs.
 """
 _MAX_DECLARED_DELAY_SECONDS: Final = 60.0
-"""A trial does not wait for a delay declared in an object if it exceeds this many seconds."""
+"""The longest delay in an object's spec (such as minReadySeconds) that a trial waits for, in seconds. Longer
+delays are ignored.
+"""
 
 
 def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
@@ -26,15 +28,15 @@ def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether ``pace`` has a clearly longer polling period than ``other``. Periods of up to
-    ``margin`` seconds are ignored, because every run waits that long anyway.
+    """Returns whether the operator's polling period is clearly longer in ``pace`` than in ``other``. Periods
+    of up to ``margin`` seconds are ignored, because every test run waits that long anyway.
     """
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Drops the baseline runs that ended before a slow operator had finished. Otherwise, the unfinished work
-    would pass for normal variation.
+    """Drops the baseline runs that ended while the operator still had work to do. Otherwise, their incomplete
+    results would be mistaken for normal variation between runs.
 
     The run in which the operator was slowest is always kept, so that later runs wait long enough.
     """
@@ -48,10 +50,11 @@ class OperatorTimingMeter:
     """Measures an operator's startup delay and polling period from the pauses between its requests. ``known``
     is the timing from earlier runs, if any.
 
-    A pause counts as the polling period in either case:
+    A pause counts as the polling period if one of these is true:
     - The operator changes an object right after the pause.
-    - A recent pause was about as long, which rules out exponential back-off. Pauses that began with another
-      client's write are not compared, because they are incomplete.
+    - A recent pause was about as long, which rules out exponential back-off.
+
+    The second rule ignores pauses that another client's write interrupted.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
@@ -62,20 +65,22 @@ class OperatorTimingMeter:
         self._whole_pauses: list[float] = []
         self._is_whole = True
         self._last_pause = 0.0
-        """How long the operator paused before its latest requests. Reset to 0 on each write, so that reacting
-        to a write does not look like polling.
+        """The length of the operator's latest pause between requests. Any write resets it to 0, so that the
+        operator's reaction to that write is not mistaken for polling.
         """
         self._quiet = quiet
         self._known = known
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """The current idle time. It is summed from ticks, not measured, so that a stall of this process is
-        not mistaken for an idle operator.
+        """How long the operator has been idle, in seconds. Each clock tick adds its planned length, not its
+        real length, so that a stall of this process does not look like an idle operator.
         """
         self._has_called = self._has_begun = False
 
     def tick(self, nominal: float, actual: float) -> None:
-        """Advances the idle clock. Call this for each tick in which no process was busy."""
+        """Adds one tick to the idle time. ``nominal`` is the tick's planned length and ``actual`` its
+        measured length, in seconds. Call this only if no process was busy during the tick.
+        """
         self._idle_ticks += nominal
         self.elapsed += actual
 
@@ -92,8 +97,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # A pause can't be part of startup if it ends well after the startup delay measured in earlier
-            # runs.
+            # The operator may still be starting up, unless this run has taken much longer than the startup
+            # time measured in earlier runs.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -107,8 +112,8 @@ class OperatorTimingMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _detect_operator_polling_period(self, pause: float) -> None:
-        # Compare with the last two pauses, because a polling cycle may pause twice: for its interval and for
-        # a connection timeout, say.
+        # Compare with both of the last two pauses, because one polling cycle may contain two pauses, such as
+        # the polling interval and a connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
                 self._update_longest_polling_period(max(pause, earlier))
@@ -187,6 +192,6 @@ _DELAY_ESTIMATOR_BY_KIND: Final = {
         ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _pending_workload_delay
     ),
 }
-"""Maps each kind to a function that returns an object's declared delay, or None if the object is not waiting
-for a timer.
+"""Maps each kind to a function that returns the delay in seconds that an object is waiting out (such as
+minReadySeconds), or None if the object is not waiting.
 """

@@ -46,12 +46,13 @@ _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
 
 
 class PlannedFault(Struct, frozen=True):
-    """A fault to inject. The meaning of ``target`` depends on the action:
-    - ``hold``: a kind
-    - ``READ_ACTIONS``: a read (see ``GeneratedNameNormalizer.describe_read``)
+    """A fault to inject. ``target`` says where to inject it, and its format depends on ``action``.
+
+    - ``hold``: the kind whose watch events are withheld
+    - an action in ``READ_ACTIONS``: a read request (see ``GeneratedNameNormalizer.describe_read``)
     - ``rbac``: a permission
     - ``change``: a ``SampleFieldChange``
-    - any other action: a write (see ``FaultInjectionPointNamer``)
+    - any other action: a write request (see ``FaultInjectionPointNamer``)
     """
 
     action: Action
@@ -90,13 +91,14 @@ class FaultTrialPlan(Struct, frozen=True):
 def plan_faults(
     runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, masks: VolatileFieldMasks
 ) -> FaultTrialPlan:
-    """Plans faults at the requests that occur in all of the given runs."""
+    """Plans which faults to inject. Only requests that occur in every one of the recorded ``runs`` are targeted."""
     candidates = [list(_iter_candidate_faults(run, names, masks)) for run in runs]
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Among faults of equal priority, try the first occurrence of a write before its repetitions.
+    # Sort by priority. Within a priority, faults at a write's first occurrence come before faults at its
+    # repeats (``#2``, ``#3``).
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return FaultTrialPlan(tuple(faults), dict(+left_out))
 
@@ -104,8 +106,8 @@ def plan_faults(
 def max_seconds_until_next_write(
     runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, point: str
 ) -> float:
-    """Returns how many seconds the write named ``point`` lasts until the test or the cluster changes the
-    object again. This is the maximum over all runs.
+    """Returns the seconds from the write named ``point`` until the next change to the same object that the
+    operator did not make. The result is the maximum over all runs.
     """
     longest = 0.0
     for run in runs:
@@ -148,8 +150,8 @@ def filter_and_shard_plan(
 def _iter_candidate_faults(
     run: RecordedRun, names: GeneratedNameNormalizer, masks: VolatileFieldMasks
 ) -> Iterator[tuple[PlannedFault, int | str]]:
-    """Yields (fault, rank) for each possible fault, where rank 0 is tried first. For a fault that must be
-    skipped, the rank is replaced by the reason.
+    """Yields (fault, rank) for each fault that could be injected. Lower ranks are tried first. For a fault
+    that must be skipped, the second item is a string that gives the reason.
     """
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
@@ -186,8 +188,8 @@ def _iter_read_failure_faults(
     """Yields (fault, rank) for the faults that make one of the operator's reads fail. Lower ranks are tried
     first.
 
-    Reads of existing objects come first, because an operator may mistake the error for "not found". Such a
-    read is failed again at each step of the test, because different operator code may then be running.
+    Reads of existing objects come first, because an operator may mistake the error for "not found". These
+    reads get a separate fault for each step of the test, because each step may run different operator code.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -216,22 +218,24 @@ def _iter_faults_for_operator_write(
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
-        # a kill between two operator writes is the likeliest to find a bug
+        # Killing the operator between two of its writes is most likely to reveal a bug.
         "kill": 0 if following == "operator" else 1,
         "lose-answer": 0 if write.ref.has_generated_name else 2 if write.created or write.is_deletion else 3,
     }
     for action in _applicable_fault_actions(write):
         yield PlannedFault(action, point), ranks.get(action, 3)
-    # Stale data matters most if the operator creates or deletes objects based on it, or if the test has just
-    # changed the spec.
+    # Inject stale reads only where they matter most: when the operator creates or deletes an object, or the
+    # test has just changed the spec.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
         yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_STALE_LISTS_SKIP_REASON
 
 
 def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
-    """Returns the rank of a fault that hides this write from the operator, or the reason to skip that fault.
-    Only deletions and writes that the test or the cluster later overwrites are worth hiding.
+    """Returns the priority of a fault that hides this write from the operator, or a string that says why to
+    skip the fault.
+
+    A write is worth hiding only if it is a deletion, or if the test or the cluster overwrites it later.
     """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:

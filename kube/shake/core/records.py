@@ -37,7 +37,7 @@ class RecordedWrite(Struct, frozen=True, kw_only=True):
     such an object.
     """
     changed: bool = True
-    """Whether the write changed the object. Changes to masked fields don't count."""
+    """Whether the write changed the object, ignoring fields that vary between runs or that the user excluded."""
     fields: tuple[str, ...] = ()
     """The fields that the write changed in an existing object."""
     is_conditional: bool = False
@@ -68,27 +68,29 @@ class OperatorTiming(Struct, frozen=True, kw_only=True):
     start: float = 0.0
     """The delay between the operator's start and its first work."""
     period: float = 0.0
-    """The longest pause after startup, such as the operator's polling period."""
+    """The longest time that the operator was idle after startup. For an operator that polls, this is its
+    polling period.
+    """
 
 
 class RecordedRun(Struct, frozen=True, kw_only=True):
     writes: tuple[RecordedWrite, ...] = ()
     """The writes in response order. Writes by cluster components are included only if they changed an object."""
     times: tuple[float, ...] = ()
-    """The time of each write. The clock excludes time in which a process was busy."""
+    """The time of each write, not counting periods in which the API server or a process was busy."""
     reads: tuple[RecordedRead, ...] = ()
     """The operator's distinct reads, in order of first occurrence."""
     pace: OperatorTiming = OperatorTiming()
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
     checkpoints: tuple["RecordedRun", ...] = ()
-    """Snapshots of this record, taken whenever the test starts deleting objects. They preserve evidence that
-    the test's cleanup would erase.
+    """The run's state at each point where the test started deleting objects. These copies preserve evidence
+    that the test's cleanup would erase.
     """
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""
     suffixes: frozenset[str] = frozenset()
-    """The random parts of the names that the server has generated."""
+    """The random suffixes that the API server appended to object names for ``generateName``."""
     secrets: frozenset[str] = frozenset()
     """The values of all Secrets seen during the run, which must be redacted from reports."""
     first_watches: frozenset[str] = frozenset()

@@ -37,7 +37,7 @@ class Outcome(Struct, frozen=True):
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
-    """A fault that caused the same differences in two runs."""
+    """A suspected operator bug: in two runs, the same injected fault changed the outcome in the same way."""
 
     trial: str
     """The name of the trial that injected the fault."""
@@ -46,7 +46,7 @@ class Finding(Struct, kw_only=True, rename="camel"):
     differences: list[Difference]
     """How the outcome differed from the runs without faults."""
     writes: list[str]
-    """The API writes around the fault, one per line."""
+    """The API writes just before and after the fault was injected, one per line."""
     log: list[str]
     """The last lines of the operator's output."""
     replay: str
@@ -99,8 +99,8 @@ def were_all_trials_over_budget(result: ShakeResult) -> bool:
 
 
 def exit_status(result: ShakeResult) -> int:
-    """Returns 1 if there is a new finding, 3 if a trial was inconclusive or the budget left no time for any
-    trial, and 0 otherwise.
+    """Returns the exit code of ``kube shake``. It is 1 if a new bug was found, 3 if a trial was inconclusive
+    or the time budget allowed no trial, and 0 otherwise.
     """
     if not all(each.is_known for each in result.findings):
         return 1

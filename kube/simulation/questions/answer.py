@@ -1,4 +1,4 @@
-"""Types shared by the ``kube simulate`` questions. Does no I/O."""
+"""Types shared by the ``kube simulate`` modes ``--survive``, ``--fit`` and ``--fewest-nodes``. Does no I/O."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -9,8 +9,8 @@ from kube.simulation.scenario.expectations import Outcome
 from kube.simulation.scenario.result import Result
 
 ScenarioRunner = Callable[[str, Mapping[str, Any]], Result]
-"""Runs a scenario with the given name and fields on the cluster. If ``duration`` is omitted, the scenario
-ends after its last step.
+"""A function that simulates a scenario, given its name and the fields of a scenario file. Without a
+``duration`` field, the scenario ends after its last step.
 """
 
 

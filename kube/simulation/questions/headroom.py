@@ -30,8 +30,8 @@ simulation.
 def compute_headroom(
     origin: SourceCluster, run: ScenarioRunner, name: str, scheduler: Mapping[str, Any]
 ) -> SimulationAnswer:
-    """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError if no workload
-    has this name.
+    """Finds how many more replicas of the workload ``name`` fit in the cluster. ``scheduler`` is the
+    cluster's KubeSchedulerConfiguration, or empty. Raises LookupError if no workload has this name.
     """
     scalable = [
         obj

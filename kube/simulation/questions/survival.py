@@ -40,7 +40,9 @@ class _WorkloadImpact(NamedTuple):
 def check_workloads_survive_outages(
     nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioRunner, needed: ReadyThreshold
 ) -> SimulationAnswer:
-    """A workload survives if it keeps at least the ``needed`` ready replicas at all times."""
+    """Simulates node drains and zone outages. A workload survives if its number of ready replicas never drops
+    below ``needed``.
+    """
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
     judged, unchecked = _select_checkable_workloads(drains, pods, needed)
     zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
@@ -95,8 +97,8 @@ def check_workloads_survive_outages(
 def _select_checkable_workloads(
     result: Result, pods: Sequence[Pod], needed: ReadyThreshold
 ) -> tuple[set[str], list[str]]:
-    """Returns the workloads that can be checked, and notes on why the rest can't. DaemonSets are skipped,
-    because their pods are tied to their nodes.
+    """Returns the workloads whose survival of a failure can be checked, and notes on why the others can't be.
+    DaemonSets are skipped, because their pods are tied to their nodes.
     """
     operated = [
         object_reference(pod) for pod in pods if is_long_running_workload(pod) and controller_of(pod.metadata)

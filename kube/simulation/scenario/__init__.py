@@ -1,6 +1,10 @@
 """``kube simulate`` runs the cluster and workloads described in a scenario file, measures what happens, and
 writes a report.
 
-``inputs`` loads a scenario. ``run`` starts a cluster, lets ``player`` drive it, and feeds its changes to
-``measuring``. ``reporting`` formats the ``result``.
+The main modules and subpackages are:
+- ``inputs``: loads a scenario.
+- ``run``: starts the cluster and connects the other parts.
+- ``player``: performs the scenario's actions.
+- ``measuring``: derives measurements from the cluster's changes.
+- ``reporting``: formats the result.
 """

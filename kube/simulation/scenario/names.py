@@ -21,11 +21,11 @@ def format_reference(namespace: str, kind: str, name: str) -> str:
 def find_object_by_reference(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
-    """Returns the object that the reference ``text`` names. The kind may be any kubectl alias, and an
-    unambiguous namespace may be omitted.
+    """Returns the object that ``text`` refers to, written as ``namespace/kind/name``. The kind may be any
+    kubectl alias, and the namespace may be omitted if that is unambiguous.
 
-    Raises LookupError unless exactly one object matches. In the message, ``what`` describes the objects, and
-    ``others`` adds names to suggest.
+    Raises LookupError unless exactly one object matches. The error message calls the objects ``what``, and
+    may also suggest names from ``others``.
     """
     known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")
@@ -43,8 +43,8 @@ def find_object_by_reference(
 
 
 def did_you_mean_hint(text: str, names: Sequence[str]) -> str:
-    """Returns a "did you mean" hint for an unknown name. If ``text`` omits the namespace or kind, those parts
-    of ``names`` are not compared.
+    """Returns a "did you mean" hint with the entry of ``names`` that is closest to ``text``. Names have the
+    form ``namespace/kind/name``, and only the parts that ``text`` has are compared.
     """
     tails = {"/".join(name.split("/")[-1 - text.count("/") :]): name for name in reversed(names)}
     if near := get_close_matches(text, tails, 1):

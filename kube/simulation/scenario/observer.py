@@ -97,7 +97,7 @@ class ClusterObserver:
                 self._has_gaps.set()
 
     async def record_availability_gap_causes(self, replicas: WorkloadAvailabilityStats) -> None:
-        """Adds the current causes to the workload's open gap, if any."""
+        """If the workload currently lacks ready replicas, finds out why and records the causes."""
         gap, client, now = replicas.gap, self._cluster.reader, self._cluster.system.clock.now()
         if gap is None:
             return

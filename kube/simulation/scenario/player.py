@@ -56,7 +56,7 @@ class _ReportingNodeFailureInjector(NodeFailureInjector):
 
 
 class ScenarioExecutor:
-    """``now`` returns the seconds since the start of the scenario."""
+    """Runs a scenario on a cluster. The ``now`` callback returns the seconds since the scenario started."""
 
     def __init__(
         self,
@@ -98,8 +98,8 @@ class ScenarioExecutor:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
                 with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
-        # Validate only the first step that applies each object. A later step updates the object, and a dry
-        # run can't check that update before the object exists.
+        # If several scenario steps apply the same object, validate only the first. The later ones are
+        # updates, which a dry run can't check before the object exists.
         known = {object_reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at
@@ -121,7 +121,9 @@ class ScenarioExecutor:
         """
         try:
             yield
-        except LookupError as error:  # the object's CRD is not established, or a later step applies it
+        except (
+            LookupError
+        ) as error:  # unknown kind: its CRD is not established, or comes in a later scenario step
             raise self._loaded.build_field_error(place, str(error)) from None
         except ApiError as error:
             if error.code in _VALIDATION_ERROR_CODES:
@@ -180,7 +182,7 @@ class ScenarioExecutor:
                 await steps.run(index, step)
 
     async def aclose(self) -> None:
-        """Stops all tasks and node failures. Raises the first error from the player's own tasks."""
+        """Stops all tasks and injected node failures. If one of the scenario's tasks failed, raises the first error."""
         await self._failures.aclose()
         await self._tasks.aclose()
         if self._tasks.failure is not None:
@@ -248,7 +250,9 @@ def _is_crd(obj: Any) -> bool:
 
 
 def _make_failure_times_relative(plan: NodeFailure, now: float) -> NodeFailure | None:
-    """Returns the failure with its times made relative to ``now``, or None if it has already finished."""
+    """Returns the planned node failure with its times made relative to ``now``, or None if the failure is
+    already over.
+    """
     if plan.every is not None or not isinstance(plan.at, float):
         return plan
     if plan.at >= now:

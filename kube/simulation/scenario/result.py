@@ -90,10 +90,10 @@ class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     stuck: int = 0
     """The number of scheduled pods with a container that still can't start at the end of the run."""
     obstacle: str = ""
-    """The kubelet's most common message for the ``stuck`` pods."""
+    """The kubelet's most common message for the pods whose containers can't start."""
     unready: int = 0
-    """The number of pods that were unready for at least a second, either while running or because their node
-    was not ready.
+    """The number of pods that were unready for at least a second. A pod that is still starting counts only
+    while its node is not ready.
     """
     unready_seconds: float = 0.0
     """The total time for which pods were unready, in seconds."""
@@ -111,9 +111,11 @@ class NodeRow(_CamelCaseStruct, frozen=True, kw_only=True):
     zone: str
     """The zone of the nodes in this heat map row, or an empty string."""
     fullness: tuple[float, ...]
-    """For each period, the requested fraction of the node's scarcest resource."""
+    """For each time period of the run, the ratio of requested to allocatable for the node's most heavily
+    requested resource.
+    """
     readiness: tuple[float, ...]
-    """For each period, the fraction of the time that the nodes in this heat map row were ready."""
+    """For each time interval of the heat map, the fraction of the time that this row's nodes were ready."""
     presence: tuple[float, ...] = ()
     """For each period, the fraction of the nodes in this heat map row that exist."""
 
@@ -133,7 +135,7 @@ class Cause(_CamelCaseStruct, frozen=True):
     """A cause of an availability gap, as reported by ``kube why``."""
 
     reason: str
-    """The reason as a short identifier, which is the Kubernetes reason where one exists."""
+    """A short identifier for the cause. Kubernetes' own reason string is used if there is one."""
     text: str
     """A sentence that describes the cause."""
 
@@ -144,9 +146,11 @@ class AvailabilityGap(_CamelCaseStruct, frozen=True, kw_only=True):
     begin: float
     """The start of the gap, in seconds of scenario time."""
     end: float | None
-    """The end of the gap in seconds of scenario time, or None if it was still open when the run ended."""
+    """When the availability gap ended, in seconds since the start of the scenario. None if it lasted until
+    the end of the run.
+    """
     ready: int
-    """The number of ready replicas when the ratio of ready to desired replicas was lowest."""
+    """The number of ready replicas at the worst moment, when the smallest share of the desired replicas was ready."""
     desired: int
     """The number of desired replicas when the ratio of ready to desired replicas was lowest."""
     downtime: float
@@ -179,19 +183,21 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     desired: int
     """The number of desired replicas at the end of the run."""
     fewest: int
-    """The lowest number of ready replicas during any availability gap, or the final number if there was no gap."""
+    """The lowest number of ready replicas while fewer than desired were ready. If that never happened, the
+    number of ready replicas at the end of the run.
+    """
     lowest: float
     """The lowest ratio of ready to desired replicas."""
     downtime: float
     """Total seconds with no ready replica."""
     recovery: float
-    """The duration of the longest gap, in seconds."""
+    """The longest time in seconds for which fewer replicas were ready than desired."""
     gap_count: int
-    """The total number of gaps, including those that ``gaps`` omits."""
+    """The number of intervals with too few ready replicas. The ``gaps`` field lists only the worst of them."""
     gaps: tuple[AvailabilityGap, ...]
-    """The 20 worst gaps, in time order."""
+    """The 20 worst intervals with too few ready replicas, in chronological order."""
     ready_over_time: tuple[float, ...]
-    """The number of ready replicas in each period."""
+    """The number of ready replicas over time, with one value for each time period of the run."""
     desired_over_time: tuple[float, ...]
     """The number of desired replicas in each period."""
 
@@ -266,7 +272,9 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     blocker: str = ""
     """The workload whose pod could not be evicted."""
     node: str = ""
-    """The drained node, in the per-node entries of a node-by-node drain."""
+    """The name of the drained node. Set only if this is the result for one node of a step that drains nodes
+    one at a time.
+    """
     impacts: tuple[DrainImpact, ...] = ()
     """The effect on each workload of draining ``node``. Set only when nodes are drained one at a time."""
 
@@ -332,11 +340,13 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     availability: tuple[Availability, ...] = ()
     """The availability of each Deployment, StatefulSet or similar object."""
     steps: tuple[StepResult, ...] = ()
-    """The outcome of each step."""
+    """The outcome of each step in the scenario, such as a node drain."""
     expectations: tuple[ExpectationResult, ...] = ()
     """The outcome of each expectation in ``expect``."""
     warnings: tuple[str, ...] = ()
-    """Warning Events about objects not covered by ``availability``, such as a Job that can't create its pods."""
+    """Warning Events about objects that the ``availability`` field does not list, such as a Job that can't
+    create its pods.
+    """
     node_counts: Mapping[str, tuple[float, ...]] = {}
     """The number of nodes in each node group over time."""
     node_hours: float = 0.0
@@ -355,8 +365,11 @@ def build_scenario_result(
     pods: Iterable[Pod],
     **facts: Any,
 ) -> Result:
-    """Finalizes the measurements and builds the result. ``pods`` are the pods that currently exist, and
-    ``facts`` are the result fields that are not measured. ``measured`` must not be updated afterwards.
+    """Finalizes the measurements and builds the scenario's result. ``measured`` must not be updated
+    afterwards.
+
+    ``pods`` are the pods that currently exist. The keyword arguments supply the remaining fields of the
+    result.
     """
     collector, fleet = measured.collector, measured.fleet
     still: Counter[str] = Counter()

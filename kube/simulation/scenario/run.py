@@ -46,7 +46,9 @@ EPOCH: Final = 1_767_225_600.0
 PROGRESS_REPORTS: Final = 1000
 """The number of progress reports per run."""
 _STEP_POLL_SECONDS: Final = 30
-"""Seconds between checks of whether all steps have finished. Used only with ``ends_with_steps``."""
+"""Seconds between checks of whether the scenario's steps have all finished. Used only if the run is set to
+end after its last step.
+"""
 
 
 class Progress(Struct, frozen=True, kw_only=True):
@@ -166,8 +168,8 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Start the snapshot's nodes through the ``nodes`` argument instead, so that their heartbeats can
-            # be turned off.
+            # Remove the nodes from the snapshot. They are passed to the cluster as ``nodes`` below, where
+            # their heartbeats can be turned off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(
@@ -270,8 +272,8 @@ _DESCRIPTION_BY_FAILURE_KIND: Final[dict[FailureKind, str]] = {
 
 
 def _scheduled_outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
-    """Returns the node failures to mark in the charts. These are the one-time failures that hit all their
-    nodes simultaneously.
+    """Returns the node failures to mark in the charts. A failure is included only if it happens once and hits
+    all of its nodes at the same time.
     """
     return tuple(
         [

@@ -35,8 +35,8 @@ _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "
 
 
 class AdminActionRunner:
-    """Executes a scenario's steps. ``results`` has an entry for each started step, and for each node of a
-    node-by-node drain.
+    """Executes a scenario's administrator actions, such as draining a node. ``results`` has an entry for each
+    started action, and for each node if nodes are drained one by one.
     """
 
     def __init__(
@@ -193,8 +193,8 @@ class AdminActionRunner:
     # Node-by-node drains
 
     async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction) -> bool:
-        """Drains the nodes one at a time. With ``each: uncordon``, returns False if a drain fails. With
-        ``each: remove``, failed drains are tolerated.
+        """Drains the nodes one at a time, and returns whether all drains succeeded. If the step removes the
+        nodes (``each: remove``), always returns True.
         """
         removes, completed = step.each == "remove", True
         for node in sorted(nodes, key=self._node_removal_sort_key) if removes else nodes:
@@ -233,8 +233,8 @@ class AdminActionRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # Report the replicas that did not recover as the obstacle. They are the root cause, even if a
-            # PodDisruptionBudget then blocked the drain.
+            # Report the workload that did not recover as the reason why the node can't be removed. It is the
+            # root cause, even if a PodDisruptionBudget then blocked the drain.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
@@ -244,8 +244,8 @@ class AdminActionRunner:
         return is_drained and (is_recovered or not removes)
 
     async def _wait_for_recovery(self, losses: Losses, waiting: int, deadline: float) -> bool:
-        """Waits until the lost replicas are ready again and at most ``waiting`` pods are unscheduled. Returns
-        False if the deadline passes first.
+        """Waits until the workloads in ``losses`` have regained their ready replicas and at most ``waiting``
+        pods are unscheduled. Returns False on timeout, or if a lost pod has no controller to replace it.
         """
         while True:
             # Don't wait for pods without a controller, because they are never recreated.
@@ -280,8 +280,8 @@ def _is_evicted_by_drain(pod: Pod) -> bool:
 
 
 def _would_not_be_recreated(pod: Pod) -> bool:
-    """Returns whether the pod would be gone for good if its node were removed. This is true for static
-    control plane pods, among others.
+    """Returns whether nothing would recreate the pod if its node were removed, as for a pod without a
+    controller or a static control plane pod.
     """
     owner = controller_of(pod.metadata)
     if is_mirror_pod(pod):

@@ -1,4 +1,4 @@
-"""The cluster used for virtual-time runs. It skips work that nothing in the scenario can observe."""
+"""The cluster for scenarios that run on simulated time. It skips work that can't affect the scenario."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -22,8 +22,8 @@ _HEARTBEAT_INDEPENDENT_API_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""A scenario can skip node heartbeats if it creates only objects of these API groups. Other objects, such as
-admission policies, could interfere with heartbeats.
+"""The API groups whose objects can't interfere with node heartbeats, as admission policies could. A scenario
+that creates only such objects need not simulate heartbeats.
 """
 
 _ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9

@@ -8,7 +8,7 @@ from operator import attrgetter
 from kube.store.kv import KeyValue
 
 _BLOCK = 1024
-"""The number of changes read from a segment at a time."""
+"""The maximum number of change log entries that are copied at a time during iteration."""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 
@@ -50,7 +50,7 @@ class ChangeLog:
         """The newest changes. The list is only modified in place, so writers can keep a reference and append to it."""
         self._parts: list[tuple[KeyValue, ...]] = []
         self._offsets: list[int] = []
-        """The position of the first change in each segment."""
+        """For each segment in ``_parts``, the log position of its first change."""
         self._tail_offset = 0
 
     def __len__(self) -> int:
@@ -61,7 +61,7 @@ class ChangeLog:
 
     @property
     def end_position(self) -> int:
-        """The position that the next change will have."""
+        """The index in the log that the next appended change will get."""
         return self._tail_offset + len(self.tail)
 
     def position_of_revision(self, revision: int) -> int:
@@ -72,7 +72,9 @@ class ChangeLog:
         return self._tail_offset + bisect_left(self.tail, revision, key=_mod_revision)
 
     def iter_range(self, first: int, last: int) -> Iterator[KeyValue]:
-        """Yields the changes at positions [first, last). They must not be dropped during the iteration."""
+        """Yields the changes at positions [first, last). The caller must not remove them from the log while
+        iterating.
+        """
         while first < last:
             if first >= self._tail_offset:
                 part: Sequence[KeyValue] = self.tail

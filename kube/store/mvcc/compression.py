@@ -91,7 +91,7 @@ class Compressor:
         value = kv.content
         if type(value) is not bytes or len(value) < _MIN_VALUE_BYTES:
             return False
-        name = b"/".join(kv.key.split(b"/", 3)[:3])  # such as /registry/pods
+        name = b"/".join(kv.key.split(b"/", 3)[:3])  # the key's resource prefix, such as /registry/pods
         kind = self._kinds.get(name)
         if kind is None:
             kind = self._kinds[name] = _PrefixCompressor(value)

@@ -15,7 +15,7 @@ from kube.store.mvcc.kvstore import KVStore
 STEP = 1 << 20
 """The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The overhead of hashing one key version, as an equivalent number of bytes. It counts toward ``STEP``."""
+"""Each key version counts as this many extra bytes toward the ``STEP`` limit, to account for its fixed hashing cost."""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
@@ -53,7 +53,7 @@ class IncrementalKeySpaceHasher:
         self._compact_revision = kv.compact_revision
         self._sum = 0
         self._keys: list[bytes] = []
-        """The keys that remain to be hashed, each with the value that it had at the last compaction."""
+        """The keys that remain to be hashed. Each is hashed with the value that it had at the last compaction."""
         self._changes = 0
         """How many of the changes since the last compaction have been hashed."""
         if kv.compact_revision > 0:
@@ -75,7 +75,9 @@ class IncrementalKeySpaceHasher:
         return HashKV((total ^ total >> 32) & 0xFFFFFFFF, self.revision, self._compact_revision)
 
     def _hash_values_at_compact_revision(self, work: int) -> int:
-        """Hashes the values at the compact revision. Returns the unused ``work`` budget."""
+        """Hashes each key's value as of the last compaction. Stops when the ``work`` budget is used up, and
+        returns the remaining budget.
+        """
         kv, keys, floor = self._kv, self._keys, self._compact_revision
         live, total = kv.live, self._sum
         while keys and work > 0:
@@ -91,7 +93,9 @@ class IncrementalKeySpaceHasher:
         return work
 
     def _hash_changes(self, work: int) -> bool:
-        """Hashes the changes after the compact revision. Returns whether all of them are done."""
+        """Hashes more of the changes made after the compact revision, until the ``work`` budget is used up.
+        Returns whether all changes have been hashed.
+        """
         changes, total = self._kv.changes, self._sum
         first = changes.position_of_revision(self._compact_revision + 1) + self._changes
         end = changes.position_of_revision(self.revision + 1)

@@ -15,20 +15,22 @@ _CHUNK = 512
 
 
 class KeyIndex:
-    """A sorted index of the keys in ``present``. The caller must report added and removed keys with ``mark_dirty``."""
+    """A sorted index of the keys of the mapping ``present``. After adding a key to that mapping or removing
+    one, the caller must call ``mark_dirty``.
+    """
 
     def __init__(self, present: Mapping[bytes, object]) -> None:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """The keys that separate the chunks: ``chunks[i - 1][-1] < firsts[i] <= chunks[i][0]``."""
+        """A lower bound for the keys of each chunk. It is greater than every key of the previous chunk."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
         """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""
         self._size = 0
 
     def mark_dirty(self, key: bytes) -> None:
-        """Records that ``key`` was added to or removed from ``present``."""
+        """Tells the index that ``key`` was added to or removed from the mapping that it indexes."""
         if self.stale:
             return
         dirty = self._dirty
@@ -67,7 +69,7 @@ class KeyIndex:
             return max(0, last_at - at)
         return sum(map(len, self._chunks[chunk:last_chunk])) - at + last_at
 
-    # ---- positions
+    # ---- finding keys in the chunks
 
     def _locate_range(self, key: bytes, range_end: bytes) -> tuple[tuple[int, int], tuple[int, int]]:
         if self._dirty or self.stale:
@@ -107,8 +109,8 @@ class KeyIndex:
         self._size = len(self._present)
 
     def _rebuild_all_chunks(self) -> None:
-        """Rebuilds the whole index. This is fast, because the keys that were already indexed are still in
-        sorted order.
+        """Rebuilds the whole index. Unless the index is ``stale``, it starts from the already sorted keys,
+        which makes sorting fast.
         """
         present = self._present
         if self.stale:

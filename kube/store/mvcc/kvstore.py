@@ -24,20 +24,22 @@ NEVER_COMPACTED = -1
 _PRUNE_BATCH_KEYS = 64
 """The number of keys that pruning examines in one step."""
 _KEYS_PER_CHANGE = 4
-"""A ratio for sizing pruning batches: visiting this many keys costs about as much as pruning one change."""
+"""Visiting this many keys takes about as long as pruning one change log entry. Used to size the pruning batches."""
 _CHANGES_PER_KEY = 16
-"""A ratio for sizing pruning batches: reading this many changes costs about as much as pruning one key."""
+"""Reading this many changes takes about as long as pruning the history of one key. Used to size pruning batches."""
 _MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
 _CHANGES_PER_COMPRESSION = 12
-"""A ratio for sizing pruning batches: compressing one value costs about as much as pruning this many changes."""
+"""Compressing one value takes about as long as pruning this many changes from the history. Used to size the
+batches of pruning work.
+"""
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
-# The history's measured memory overhead in bytes, excluding keys and values. The four values are per key
-# version, per change log entry, per key with older versions, and per deleted key.
+# The measured memory overhead of the history in bytes, excluding keys and values. In order, the constants
+# below are the cost of a key version, a change log entry, a key with older versions, and a deleted key.
 _VERSION_BYTES = 96
 _PLACE_BYTES = 8
 _OLDER_BYTES = 160
@@ -73,8 +75,9 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 class KVSnapshot(msgspec.Struct, frozen=True):
     """The keyspace as of ``revision``. The data is shared with the store, not copied.
 
-    To rebuild the keyspace, apply ``changes`` to ``bases``, the keys' versions just before ``base_revision``.
-    That revision equals the compact revision once the compacted history has been freed.
+    ``bases`` holds each key's version from just before ``base_revision``. Applying ``changes`` to those
+    versions rebuilds the keyspace. ``base_revision`` equals ``compact_revision`` once the compacted history
+    has been freed.
     """
 
     revision: int
@@ -102,14 +105,14 @@ class KVStore:
         self.older: dict[bytes, Sequence[KeyValue]] = {}
         """Each key's superseded versions and tombstones, oldest first; see ``_add_version_to_key_history``."""
         self.changes = ChangeLog()
-        """All changes from the base revision on, in order."""
+        """All changes from ``base_revision`` on, oldest first."""
         self.base_revision = NEVER_COMPACTED
-        """The revision up to which ``prune`` has finished freeing compacted history. It is at most the
-        compact revision.
+        """The revision up to which compacted history has actually been freed. Freeing happens gradually, so
+        this can lag behind the compact revision.
         """
         self.bases: Sequence[KeyValue] = ()
-        """The version that each key had just before ``base_revision``. Snapshots share this sequence, so it
-        is never mutated.
+        """The KeyValue that each key had just before ``base_revision``. The sequence is never mutated,
+        because snapshots share it.
         """
         self.journal: list[Change] | None = None
         """The changes that watches have not seen yet, or None while there are no watches."""
@@ -118,8 +121,8 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current KeyValue objects of another in-process replica, usually the leader. They are reused
-        here to save memory.
+        """The current KeyValue objects of another replica in this process, usually the leader. To save
+        memory, this replica shares those objects instead of creating equal ones.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -128,8 +131,8 @@ class KVStore:
         self._to_prune = 0
 
     def history_bytes(self, replicas: int = 1) -> int:
-        """Estimates the total memory that the history uses in ``replicas`` in-process replicas. The replicas
-        share their keys, values and versions.
+        """Estimates the memory, in bytes, that the history takes up across ``replicas`` copies of the store
+        in this process. Data that the copies share is counted once.
         """
         changes = len(self.changes)
         own = _PLACE_BYTES * changes + _OLDER_BYTES * len(self.older) + _DEAD_BYTES * len(self.dead)
@@ -180,12 +183,12 @@ class KVStore:
             self.older[kv.key] = (*older, kv) if len(older) < _MAX_TUPLE_VERSIONS else [*older, kv]
 
     def _add_tombstone_to_key_history(self, key: bytes) -> None:
-        """Moves the tombstone of a recreated key to the key's older versions."""
+        """Moves a deleted key's tombstone into the key's history. Called when the key is created again."""
         self._add_version_to_key_history(self.dead.pop(key))
         self._dead_index.mark_dirty(key)
 
     def delete(self, key: bytes) -> KeyValue | None:
-        """Returns the deleted version, or None if the key did not exist."""
+        """Deletes a key. Returns its last version, or None if the key did not exist."""
         prev = self.live.pop(key, None)
         if prev is None:
             return None
@@ -278,7 +281,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # beyond this key, one of the two lists may be incomplete
+            last = min(full)  # past this key, `live` or `gone` may have been cut off by the limit
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -332,7 +335,7 @@ class KVStore:
 
     @property
     def remaining_prune_work(self) -> int:
-        """An estimate of the remaining work for ``prune``, in the unit of its ``limit`` argument."""
+        """An estimate of the work that the ``prune`` method has left, measured in changes to examine."""
         if self._pruning is not None:
             return self._to_prune
         if self.base_revision == self.compact_revision:
@@ -347,9 +350,10 @@ class KVStore:
         return passed + (len(self.live) + len(self.dead)) // _KEYS_PER_CHANGE
 
     def prune(self, limit: int) -> bool:
-        """Frees versions that compaction made unreachable. Returns whether more work remains.
+        """Frees the key versions that compaction made unreachable. Returns whether more work remains.
 
-        One call examines about ``limit`` changes, or four times as many keys.
+        ``limit`` bounds the work of one call, which examines about that many change log entries or four times
+        as many keys.
         """
         if self._pruning is None:
             if self.base_revision == self.compact_revision:
@@ -366,8 +370,9 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to_revision(self, floor: int) -> Iterator[int]:
-        """Frees the history before revision ``floor``, and recomputes ``bases``. Yields the amount of work
-        done in each step. Any newer compaction is left to the next call.
+        """Frees the history before revision ``floor``, and records in ``self.bases`` the version that each
+        key had just before it. Works in steps, and yields the amount of work done in each. A compaction that
+        happens in the meantime is left to the next call.
 
         In a large keyspace, values older than ``floor`` are also compressed, since they may not be read for a
         long time.
@@ -420,7 +425,7 @@ class KVStore:
         else:
             passed = bisect_right(older, floor, key=_mod_revision) - 1
             if passed >= 0 and older[passed].version == 0:
-                passed += 1  # the key was deleted as of ``floor``, so its tombstone can go too
+                passed += 1  # the key was already deleted at revision ``floor``, so drop its tombstone too
         if passed <= 0:
             return
         self.size -= sum([len(kv.key) + len(kv.content) for kv in older[:passed]])

@@ -10,7 +10,9 @@ T = TypeVar("T")
 
 
 class _PrefixNode(Generic[T]):
-    """A node in the prefix tree. ``parent`` is the longest other indexed prefix that this prefix starts with."""
+    """A node in a tree of key prefixes. ``parent`` is the node of the next shorter prefix in the tree, such
+    as ``/a`` for ``/a/b``.
+    """
 
     __slots__ = ("items", "parent", "prefix")
 
@@ -30,8 +32,8 @@ class WatchIndex(Generic[T]):
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The watched prefixes, sorted. A key can match only the last prefix that is <= the key, and that
-        prefix's ancestors.
+        """The watched prefixes, sorted. A lookup finds the last prefix that is <= the key, and checks only
+        that one and the shorter prefixes that it starts with.
         """
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""
@@ -68,7 +70,7 @@ class WatchIndex(Generic[T]):
         """
         node = self._find_longest_prefix(key)
         if key not in self._keys and not self._ranges and node is not None and node.parent is None:
-            return node.items  # fast path for the common case
+            return node.items  # fast path: exactly one watched prefix matches the key
         found = list(self._keys.get(key, ()))
         _collect_items_of_ancestors(found, node)
         for (start, end), items in self._ranges.items():
@@ -103,8 +105,8 @@ class WatchIndex(Generic[T]):
     def _reparent_nodes(
         self, at: int, prefix: bytes, old: _PrefixNode[T] | None, new: _PrefixNode[T] | None
     ) -> None:
-        """Changes the parent from ``old`` to ``new`` for the nodes under ``prefix``. The scan starts at index
-        ``at``.
+        """Among the tree nodes whose key starts with ``prefix``, moves the children of ``old`` to ``new``.
+        ``at`` is the index of the first such node.
         """
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:

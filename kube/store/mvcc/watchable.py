@@ -1,8 +1,9 @@
 """Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes and then new ones, in
 batches.
 
-Watches on the same range are grouped, so each change is converted to an event only once. Delivery to a large
-group can be postponed, so that writers need not wait. Watches opt in to this with ``patient``.
+Watches on the same range are grouped, so each change is converted to an event only once. If a large group's
+watches were created with the ``patient`` option, their events are delivered later, so that writers need not
+wait.
 """
 
 from bisect import bisect_left
@@ -22,8 +23,8 @@ MAX_IMMEDIATE_WATCHES = 64
 until ``deliver_postponed_watch_events`` is called.
 """
 MAX_UNINDEXED_CHANGES = 64
-"""When watches catch up on more than this many past changes, their key ranges are indexed first. For fewer
-changes, it is cheaper for each watch to scan them all.
+"""If watches have to catch up on more past changes than this, an index of their key ranges is built to match
+the changes. For fewer changes, it is cheaper for each watch to scan them all.
 """
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
@@ -34,7 +35,7 @@ class _WatchGroup(Struct, eq=False):
     """A group of watches that receive the same events.
 
     - ``floor``: the watches' start revision if that is in the future, and 0 otherwise.
-    - ``batch``: the events being delivered, which takes several steps in a large group.
+    - ``batch``: the events being delivered. In a large group, only some of the watches get them at a time.
     - ``unserved``: the watches that have not received ``batch`` yet.
     - ``pending``: the events collected for the next batch.
     """
@@ -70,7 +71,7 @@ class RangeWatcher(Struct, eq=False):
     patient: bool
     active: bool = True
     group: _WatchGroup | None = None
-    """None while the watch is still catching up on history."""
+    """The group of watches that receive the same live events. None while this watch is still reading past events."""
 
 
 _MissingRange = tuple[bytes, bytes, int]
@@ -78,17 +79,17 @@ _MissingRange = tuple[bytes, bytes, int]
 
 
 class WatchableStore:
-    """The watches of one replica. ``failures`` collects exceptions from sinks for the caller to log."""
+    """Manages the watches of one store replica. If a watch's receiver raises an exception, it is added to
+    ``failures`` for the caller to log.
+    """
 
     def __init__(self, kv: KVStore) -> None:
         self.kv = kv
         self.failures: list[tuple[RangeWatcher, Exception]] = []
         self.touched: dict[_WatchGroup, None] = {}
-        """The groups with new events since the last flush."""
+        """The groups of watches that have received new events since the last flush."""
         self.crowds: dict[_WatchGroup, None] = {}
-        """The large groups of watches whose events were postponed. ``deliver_postponed_watch_events`` delivers these
-        events.
-        """
+        """The large groups of watches that have events waiting for ``deliver_postponed_watch_events``."""
         self._through = kv.revision
         """The last revision whose changes have been converted to events for the existing watches."""
         self._groups: dict[_GroupName, _WatchGroup] = {}
@@ -109,7 +110,8 @@ class WatchableStore:
         """Creates a watch. To start delivery, call ``deliver_missed_events`` repeatedly until it returns
         False.
 
-        With ``patient``, the watch may receive a change slightly later if many watches share its range.
+        ``patient=True`` allows events to be delivered slightly later if many watches cover the same key
+        range.
         """
         unwanted = tuple(each.excluded_event_type for each in sorted(set(filters)))
         return RangeWatcher(
@@ -141,8 +143,10 @@ class WatchableStore:
     def _read_changes_for_watch_catch_up(
         self, lacking: Iterable[_MissingRange]
     ) -> dict[_MissingRange, list[KeyValue]]:
-        """Returns the past changes for each (key, range end, start revision) in ``lacking``. The caller must
-        still filter them by key, because a short history is returned unfiltered.
+        """Returns the past changes for each (key, range end, start revision) in ``lacking``.
+
+        If there are few changes, the result also includes keys outside the range, so the caller must filter
+        it.
         """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
         if len(every) <= MAX_UNINDEXED_CHANGES:
@@ -174,7 +178,7 @@ class WatchableStore:
         """
         if not watch.active or watch.group is not None:
             return False
-        # Deliver the pending events before adding the watch to its group. Otherwise the watch would get them
+        # Deliver the pending events before subscribing this watch to new events. Otherwise it would get them
         # twice, because it has already read them from the history.
         self.deliver_collected_events()
         kv = self.kv
@@ -203,7 +207,9 @@ class WatchableStore:
     def _read_history(
         self, watch: RangeWatcher, changes: Iterable[KeyValue], limit: int
     ) -> tuple[list[Event], int]:
-        """Returns the watch's events among ``changes``, and the revision up to which they are complete."""
+        """Converts the ``changes`` that match the watch to events. Returns the events and the last revision
+        that was read in full.
+        """
         kv = self.kv
         key, end, unwanted = watch.key, watch.range_end, watch.unwanted
         events: list[Event] = []
@@ -288,9 +294,10 @@ class WatchableStore:
     # ---- dispatch
 
     def queue_events_for_new_changes(self, notes: Mapping[bytes, object] | None = None) -> None:
-        """Converts the changes of an applied request into pending events for the matching groups.
+        """Converts the changes of an applied request into events, and queues them for the matching watches.
 
-        ``notes`` maps keys to extra objects from the writer, which are passed on to in-process watches.
+        ``notes`` maps keys to Python objects that the writer attached. In-process watches receive them with
+        the events.
         """
         journal = self.kv.journal
         if not journal:
@@ -311,8 +318,8 @@ class WatchableStore:
     def deliver_collected_events(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Delivery to a large group of ``patient`` watches is postponed until ``deliver_postponed_watch_events`` is
-        called.
+        If many watches on the same key range were created with ``patient=True``, their events are left for
+        ``deliver_postponed_watch_events``.
         """
         while self.touched:
             touched, self.touched = self.touched, {}
@@ -330,9 +337,7 @@ class WatchableStore:
                     self._deliver_batch_to_watch_group(group, len(group.unserved))
 
     def deliver_postponed_watch_events(self, limit: int) -> bool:
-        """Delivers postponed events to at most ``limit`` watches. Returns whether more watches are
-        waiting.
-        """
+        """Delivers postponed events to at most ``limit`` watches. Returns whether any postponed events may remain."""
         while self.crowds and limit > 0:
             group = next(iter(self.crowds))
             if group.batch is None:
@@ -353,7 +358,9 @@ class WatchableStore:
         group.unserved = list(reversed(group.watches))
 
     def _deliver_batch_to_watch_group(self, group: _WatchGroup, limit: int) -> int:
-        """Returns the number of watches that were served."""
+        """Delivers the group's current batch of events to at most ``limit`` watches. Returns how many watches
+        it processed.
+        """
         batch, unserved = group.batch, group.unserved
         assert batch is not None
         served = min(limit, len(unserved))

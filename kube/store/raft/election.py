@@ -108,8 +108,8 @@ def reject_vote(raft: RaftState, message: RequestVote) -> None:
 def _adopt_peer_commit_index(raft: RaftState, message: RequestVote | VoteResponse) -> None:
     """Adopts a peer's commit index if the local log contains that entry.
 
-    A candidate steps down if this commits a configuration change, because the voters may differ. It can
-    campaign again after applying the change.
+    If this commits a membership change, a candidate steps down, because its list of voters may be outdated.
+    It can campaign again after applying the change.
     """
     log = raft.log
     if raft.role is Role.LEADER or not log.match_term(message.commit, message.commit_term):

@@ -59,10 +59,10 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """Handles a snapshot from the leader. The snapshot need not list this member, because a later log entry
-    may add the member.
+    """Handles a snapshot from the leader. A snapshot whose member list lacks this member is accepted, because
+    a later log entry may add it.
 
-    The snapshot's membership takes effect only when the caller applies it, after any earlier entries.
+    That member list takes effect only when the caller applies the snapshot, after any earlier entries.
     """
     _record_leader_contact(raft, message.from_)
     snapshot = message.snapshot

@@ -21,12 +21,12 @@ class RaftLog:
         self.committed = max(committed, applied, floor)
         """The highest index that is known to be stable on a majority (Raft figure 2, commitIndex)."""
         self.applied = max(applied, floor)
-        """The highest index that a Ready has handed out to be applied."""
+        """The highest log index that has been passed to the application to apply."""
         self.unstable: list[Entry] = []
         self.unstable_start = self.last_index + 1
         self.unstable_snapshot: Snapshot | None = None
         self.ready_end = self.unstable_start
-        """The index of the first unstable entry that has not been part of a Ready."""
+        """The index of the first entry that has not yet been handed to the application to be persisted."""
         if self.committed > self.last_index or self.applied > self.committed:
             raise AssertionError(
                 f"applied {self.applied}, committed {self.committed}, last {self.last_index} out of order"
@@ -94,10 +94,10 @@ class RaftLog:
         return tuple(entries)
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """Returns (index, term) of the last entry with at most the given index and term. The returned term is
-        0 if that entry is compacted.
+        """Returns (index, term) of the last entry whose index is at most ``index`` and whose term is at most
+        ``term``. The returned term is 0 if that entry is compacted.
 
-        After a rejected append, this lets the leader skip the entries that can't match.
+        After a follower rejects an append, the leader uses this to skip the entries that can't match.
         """
         index = min(index, self.last_index)
         while index > 0:
@@ -142,7 +142,9 @@ class RaftLog:
         self.last_index, self.last_term = last.index, last.term
 
     def maybe_append(self, prev_index: int, prev_term: int, entries: Sequence[Entry]) -> bool:
-        """Performs steps 2 to 4 of AppendEntries (Raft figure 2). Returns False if the previous entry doesn't match."""
+        """Appends the leader's entries, replacing any that conflict (steps 2 to 4 of AppendEntries in Raft
+        figure 2). Returns False if the log has no entry with ``prev_index`` and ``prev_term``.
+        """
         if prev_index == self.last_index and prev_term == self.last_term:
             if entries:
                 last = entries[-1]
@@ -178,14 +180,16 @@ class RaftLog:
     # ---- building a Ready
 
     def take_unstable(self) -> list[Entry]:
-        """Returns the unstable entries that no Ready has included yet. Call ``stable_to`` once they are persisted."""
+        """Returns the entries that still have to be persisted, except those already handed out in a ``Ready``
+        batch. Call ``stable_to`` once they are persisted.
+        """
         entries = self.unstable[self.ready_end - self.unstable_start :]
         self.ready_end = self.last_index + 1
         return entries
 
     def stable_to(self, index: int, term: int) -> None:
-        """Records that the entries up to ``index`` are persisted. Entries that were overwritten in the
-        meantime stay unstable.
+        """Records that the entries up to ``index`` are on disk. Entries that were replaced during the write
+        still count as not persisted.
         """
         if index == self.last_index and term == self.last_term:
             self.unstable = []
@@ -195,8 +199,8 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # These entries were replaced and then received again while being written. They are on disk now,
-            # so leave them out of the next Ready.
+            # While the entries up to ``index`` were being written, they were overwritten in memory and then
+            # received again. They are on disk now, so don't ask for them to be written again.
             self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:

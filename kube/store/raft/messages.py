@@ -28,10 +28,10 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HardState(msgspec.Struct, frozen=True):
-    """The state that must be in stable storage before a message that depends on it is sent (Raft figure 2).
+    """The Raft state that must be persisted before sending any message that depends on it (Raft figure 2).
 
-    ``commit`` may be outdated, but must be synced whenever entries are. Otherwise a restarted member could
-    miss a committed membership change, and be elected by the old set of voters.
+    The stored ``commit`` index may lag, but it must be synced together with new log entries. Otherwise a
+    restarted member could miss a committed membership change, and be elected by the old set of voters.
     """
 
     term: int = 0
@@ -51,7 +51,9 @@ class ConfState(msgspec.Struct, frozen=True):
 
 
 class ConfChangeType(Enum):
-    """ADD_NODE also turns a learner into a voter, and ADD_LEARNER_NODE a voter into a learner."""
+    """The type of a Raft membership change. For an existing member, ADD_NODE promotes it to voter and
+    ADD_LEARNER_NODE demotes it to learner.
+    """
 
     ADD_NODE = "add-node"
     REMOVE_NODE = "remove-node"
@@ -60,8 +62,10 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """A configuration change for the member ``node``. NO_NODE makes it a no-op, which is how the application
-    rejects an already committed change.
+    """One membership change, such as adding or removing the member ``node``.
+
+    To reject a change that is already committed, the application sets ``node`` to NO_NODE, which makes the
+    change a no-op.
     """
 
     type: ConfChangeType
@@ -105,7 +109,8 @@ class RequestVote(_Message, frozen=True, tag=True):
     """A request for a vote (Raft §5.2).
 
     - ``pre``: this is a pre-vote (dissertation §9.6), and ``term`` is the term of the prospective election.
-    - ``transfer``: the leader requested this election (§3.10), so voters ignore its lease.
+    - ``transfer``: the leader is handing over leadership (§3.10), so members vote even if they have
+      recently heard from it.
     - ``commit``, ``commit_term``: the index and term of the candidate's last committed entry.
     """
 
@@ -120,8 +125,8 @@ class RequestVote(_Message, frozen=True, tag=True):
 class VoteResponse(_Message, frozen=True, tag=True):
     """The response to a RequestVote.
 
-    As in raft-rs, a rejection carries the index and term of the voter's last committed entry. This lets a
-    candidate learn that the voter's removal is committed, so its vote is no longer needed.
+    As in raft-rs, a rejection carries the index and term of the voter's last committed entry. If that voter
+    has been removed from the cluster, the candidate can then commit the removal and stop needing its vote.
     """
 
     rejected: bool

@@ -26,8 +26,10 @@ class Progress:
     - ``match``: the follower's log equals the leader's up to this index.
     - ``next``: the index of the next entry to send, always above ``match``.
     - ``inflight``: the last index and the size in bytes of each unacknowledged append, in ascending order.
-      ``inflight_bytes`` is the sum of the sizes. The window is full when either reaches its limit.
+    - ``inflight_bytes``: the total size of the unacknowledged appends.
     - ``sent_commit``: the highest commit index that was sent to the follower.
+
+    The in-flight window is full when ``inflight`` or ``inflight_bytes`` reaches its limit.
     """
 
     def __init__(self, next_index: int, max_inflight: int, max_inflight_bytes: int) -> None:

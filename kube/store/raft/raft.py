@@ -89,8 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # Don't reset the election timer. A member may refuse to vote while its timer runs, so resetting
-            # it could let a member that can't campaign block every election.
+            # Don't reset the election timer here. A member may refuse to vote until its timer expires, so one
+            # that can't campaign and kept resetting it could block every election.
             election.campaign(self)
 
     def campaign(self) -> None:
@@ -187,7 +187,7 @@ class Raft(RaftState):
         if not delivered:
             progress.pending_snapshot = 0
         progress.become_probe()
-        progress.paused = True  # until the follower responds to the snapshot or to a heartbeat
+        progress.paused = True  # send no entries until the follower answers the snapshot or a heartbeat
 
     # ---- terms (Raft §5.1)
 

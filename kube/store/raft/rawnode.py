@@ -42,8 +42,9 @@ class Ready(msgspec.Struct, frozen=True):
 
 
 class RawNode:
-    """The Raft node that the application drives. Each ``ready`` must be followed by ``advance`` before the
-    next ``ready``. Inputs that arrive in between appear in the next Ready.
+    """The interface through which the application drives Raft, like etcd's RawNode. After each call to
+    ``ready()``, call ``advance()`` before calling ``ready()`` again. The results of inputs received in
+    between are returned by the next ``ready()``.
     """
 
     def __init__(self, config: Config, storage: Storage, rng: random.Random, applied: int = 0) -> None:
@@ -55,8 +56,8 @@ class RawNode:
         self._term, self._vote, self._commit = self.raft.term, self.raft.vote, self.raft.log.committed
         self._outstanding: Ready | None = None
         self.changed = False
-        """Whether the commit index must be persisted with the next Ready, because a ConfChange has been
-        applied.
+        """Whether a membership change was just applied. If so, the next ``Ready`` makes the application
+        persist the commit index.
         """
 
     # ---- inputs
@@ -80,9 +81,10 @@ class RawNode:
         return reconfiguration.propose_conf_change(self.raft, change, size)
 
     def apply_conf_change(self, change: ConfChange) -> ConfState:
-        """Applies a committed change. Returns the new configuration, which later snapshots must include.
+        """Applies a committed membership change. Returns the new configuration, which later snapshots must
+        include. Raises ConfChangeError.
 
-        To reject a committed change, pass a change whose nodes are NO_NODE. Raises ConfChangeError.
+        To turn a committed change into a no-op, replace its node IDs with NO_NODE.
         """
         self.changed = self._commit < self.raft.log.applied
         return reconfiguration.apply_conf_change(self.raft, change)
@@ -144,8 +146,8 @@ class RawNode:
             self._term, self._vote, self._commit = raft.term, raft.vote, committed
             self.changed = False
             hard_state = HardState(raft.term, raft.vote, committed)
-        # Don't share these lists with the Ready, because Raft may append to them before the Ready has been
-        # processed.
+        # The ``Ready`` batch below must not share these lists with Raft, which may append to them before the
+        # batch has been processed.
         if messages:
             raft.messages = []
         else:

@@ -8,10 +8,11 @@ from kube.store.raft.quorum import MajorityConfig, VoteResult
 
 
 class PendingRead(Struct):
-    """A read requested by member ``asker`` with the ID ``context``. ``index`` is the commit index at the time
-    of the request.
+    """A linearizable read that waits for a majority to confirm the leader.
 
-    ``acks`` holds the members that have confirmed the leader, including the leader itself.
+    - ``asker``, ``context``: the requesting member, and its ID for the read.
+    - ``index``: the commit index at the time of the request.
+    - ``acks``: the members that have confirmed the leader, including the leader itself.
     """
 
     asker: int
@@ -35,7 +36,9 @@ class ReadIndexQueue:
 
     @property
     def last_heartbeat_round(self) -> int:
-        """The number of the newest unconfirmed heartbeat round, or 0. Periodic heartbeats carry this number too."""
+        """The number of the latest round of heartbeats that a pending read is waiting for, or 0 if no read is
+        pending. The leader's periodic heartbeats also carry this number.
+        """
         return self._pending[-1].round if self._pending else 0
 
     def add(self, asker: int, context: int, index: int, leader: int) -> int:
@@ -45,7 +48,9 @@ class ReadIndexQueue:
         return self._round
 
     def acknowledge(self, member: int, round_: int, voters: MajorityConfig) -> list[PendingRead]:
-        """Records that ``member`` confirmed ``round_``. Returns the reads that now have a quorum."""
+        """Records that ``member`` has confirmed this leader for all reads up to the number ``round_``.
+        Returns the reads that a majority has now confirmed.
+        """
         confirmed = 0
         for position, read in enumerate(self._pending):
             if read.round > round_:

@@ -32,9 +32,10 @@ def broadcast_append(raft: RaftState) -> None:
 
 
 def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool = True) -> bool:
-    """Sends an append, or a snapshot if the needed entries are compacted. Returns whether anything was sent.
+    """Sends AppendEntries to a follower, or a snapshot if the entries that it needs are compacted. Returns
+    whether anything was sent.
 
-    If ``if_empty`` is false, an append without entries is not sent.
+    With ``if_empty=False``, a message without entries is not sent.
     """
     if progress.paused:
         return False
@@ -43,8 +44,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # If too many appends are unacknowledged, send no entries. The response to the empty append restarts
-        # replication in case the earlier appends were lost.
+        # If too many appends are unacknowledged, send one without entries. If the earlier appends were lost,
+        # the follower's response to this one gets replication going again.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -66,7 +67,9 @@ def send_pending_appends(raft: RaftState, to: int, progress: Progress) -> None:
 
 
 def broadcast_deferred_entries(raft: RaftState, but: int = NO_NODE) -> None:
-    """Sends the entries that ``thrifty`` mode has deferred. The peer ``but`` is skipped."""
+    """Sends followers the log entries that were held back for batching (see ``config.thrifty``). ``but`` is
+    the ID of a follower to skip.
+    """
     last = raft.log.last_index
     for member, progress in raft.peers:
         if progress.next <= last and member != but:
@@ -155,8 +158,8 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # Nothing can be committed until a follower has also acknowledged a new entry, unless the leader is
-        # the only voter.
+        # The leader's own write can't commit anything unless it is the only voter, or a follower has also
+        # acknowledged an uncommitted entry.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

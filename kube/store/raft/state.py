@@ -108,7 +108,7 @@ class RaftState:
         self.handlers = self.HANDLERS[Role.FOLLOWER]
         self.leader = NO_NODE
         self.conf: ConfState = conf
-        """The configuration as of ``applied``."""
+        """The cluster membership (voters and learners) as of the last applied entry."""
         self.voters = MajorityConfig(conf.voters)
         self.votes: dict[int, bool] = {}
         self.messages: list[Message] = []
@@ -117,7 +117,9 @@ class RaftState:
         self.heartbeat_elapsed = 0
         self.election_timeout = 0
         self.urged = False
-        """Whether a TimeoutNow arrived while this member could not campaign. The next tick retries the campaign."""
+        """Whether the leader asked this member to start an election (TimeoutNow) at a moment when it could
+        not. The member tries again on the next tick.
+        """
         self._reset_leadership()
         self._reset_election_timeout()
 
@@ -134,16 +136,18 @@ class RaftState:
         its last persisted index.
         """
         self.needed = 0
-        """The number of other members that must have an entry before it can be committed."""
+        """The number of followers that must have stored a log entry before it can be committed."""
         self.acknowledged = 0
         """The highest index that any peer has acknowledged to this leader."""
         self.announced_commit = 0
-        """The commit index that the leader sends to followers if ``config.thrifty`` is set. It lags behind
-        the real commit index by at most ``config.thrifty`` entries.
+        """The commit index that the leader reports to followers. It is only used if ``config.thrifty`` is
+        nonzero, and may lag behind the real commit index by up to that many entries.
         """
         self.reads = ReadIndexQueue()
         self.early_reads: list[tuple[int, int]] = []
-        """The (requesting member, context) of each read that is waiting for the first commit of this leader's term."""
+        """Reads that must wait until this leader has committed an entry in its own term, as (requesting
+        member, read ID).
+        """
         self.transferee = NO_NODE
         """The target of the ongoing leadership transfer. The leader rejects proposals until the transfer ends
         (dissertation §3.10).
@@ -153,8 +157,8 @@ class RaftState:
         a time.
         """
         self.uncommitted_size = 0
-        """An upper bound on the size of the uncommitted entries: the bytes of all entries after index
-        ``counted_commit``.
+        """The total bytes of the log entries after index ``counted_commit``. This is an upper bound on the
+        size of the uncommitted entries.
         """
         self.counted_commit = 0
 
@@ -163,8 +167,8 @@ class RaftState:
         return HardState(self.term, self.vote, self.log.committed)
 
     def in_lease(self) -> bool:
-        """Returns whether this member heard from the leader too recently to vote for another candidate
-        (dissertation §4.2.3).
+        """Returns whether this member has heard from the leader so recently that it must not vote for another
+        candidate (Raft dissertation §4.2.3).
         """
         return (
             self.config.check_quorum

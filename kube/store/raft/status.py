@@ -30,10 +30,11 @@ class ProgressStatus(msgspec.Struct, frozen=True):
 
 
 class Status(msgspec.Struct, frozen=True):
-    """A copy of the member's state.
+    """A copy of a Raft member's state.
 
-    ``progress`` is sorted by member ID and is filled only on the leader, whose own ``match`` is its last
-    persisted index. ``transferee`` is the target of an ongoing leadership transfer, or 0.
+    Only a leader fills ``progress``, with one entry per member, sorted by ID. In the leader's own entry,
+    ``match`` is its last persisted index. ``transferee`` is the target of an ongoing leadership transfer, or
+    0.
     """
 
     id: int

@@ -55,10 +55,11 @@ class StoreMetadataFile(msgspec.Struct, frozen=True):
 
 
 class StoreDirectory:
-    """The storage of each member in this process, and the syncers that run their blocking disk I/O.
+    """The on-disk storage of each store member in this process, and the ``Syncer`` objects that run its
+    blocking disk I/O.
 
-    ``syncers`` has one syncer per member. ``snapshot_syncer`` runs slow background work that no member waits
-    for. ``shared`` is true if several members share the file system at ``path``.
+    ``syncers`` has one per member. ``snapshot_syncer`` runs slow background work that no member waits for.
+    ``shared`` is true if several members share the file system at ``path``.
     """
 
     def __init__(
@@ -81,17 +82,18 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_leave_followers_no_space(self, pending: int) -> bool:
-        """Returns whether a shared disk lacks room for every member to write ``pending`` bytes.
+        """Returns whether the members share a disk that lacks room for each of them to write ``pending``
+        bytes.
 
-        The leader must not fill the disk, because without space for the followers not even a deletion can be
-        committed.
+        The leader must leave space for the followers. Otherwise nothing could be committed, not even a
+        deletion that frees space.
         """
         if not self._shared:
             return False
         if any(storage.is_disk_full for storage in self.storages.values()):
             return True
         allocation = next(iter(self.storages.values())).options.wal.allocation
-        if pending < allocation // 4:  # this fits in the space that each member has preallocated
+        if pending < allocation // 4:  # the pending bytes fit in each member's preallocated space
             return False
         try:
             return shutil.disk_usage(self.path).free < (pending + allocation) * len(self.storages)
@@ -356,7 +358,9 @@ def create_members(
 
 
 def _remove_incomplete_store(disk: WalDisk, path: Path) -> None:
-    """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a store file."""
+    """Removes the files left behind when creating a store was interrupted. Raises DataDirectoryError if there
+    are member directories but no metadata file (``STORE_FILE``).
+    """
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:
         raise DataDirectoryError(f"{path} contains members of a store, but its {STORE_FILE} is missing")

@@ -106,12 +106,12 @@ class WalDisk(Protocol):
         ...
 
     def close(self) -> None:
-        """Releases the lock."""
+        """Releases the lock on the directory."""
         ...
 
 
 class OsFile:
-    """A real file. Only ``append`` tracks a position; other methods take explicit offsets."""
+    """A file on the real file system. ``append`` writes at the end, while ``read`` and ``write`` take an offset."""
 
     def __init__(self, name: str, descriptor: int) -> None:
         self.name = name
@@ -273,7 +273,8 @@ class OsDisk:
     def create(self, name: str) -> OsFile:
         flags = _READ_WRITE | os.O_CREAT | os.O_TRUNC
         if self._descriptor < 0:
-            self._descriptor = _open_directory(self._directory)  # used by sync_dir
+            # kept open, so that the sync_dir method can fsync it
+            self._descriptor = _open_directory(self._directory)
         return OsFile(name, os.open(self._directory / name, flags, 0o600))
 
     def rename(self, old: str, new: str) -> None:

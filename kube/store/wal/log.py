@@ -41,8 +41,8 @@ _log = get_logger(__name__)
 class WalOptions(Struct, frozen=True, kw_only=True):
     """The write-ahead log's size settings, in bytes.
 
-    - ``allocation``: how much disk space to preallocate at a time. Half of it is kept free if possible, for
-      delete requests on a full disk.
+    - ``allocation``: how much disk space to preallocate at a time. If possible, half of this amount stays
+      unused, so that delete requests still fit when the disk is full.
     - ``reserve``: the space that only Raft's own records may use.
     """
 
@@ -135,11 +135,11 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Returns whether ``size`` more bytes fit in the log, leaving the reserve for Raft's own records.
-        Preallocates disk space as needed.
+        """Returns whether ``size`` more bytes fit in the log without using the space reserved for Raft's own
+        records. Preallocates disk space as needed.
 
-        Sets ``full`` early, when the spare space drops below half of ``allocation``. Raises LogFailedError,
-        or OSError for errors other than lack of space.
+        ``self.full`` is set before space runs out, once less than half of ``options.allocation`` is left.
+        Raises LogFailedError, or OSError for errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -263,10 +263,11 @@ class Wal:
     def close(self) -> None:
         """Closes the files. Unflushed records are lost.
 
-        The log's synced length is first made durable, so that recovery can detect later corruption.
+        First fsyncs the file that records how much of the log is on disk, so that recovery can detect later
+        corruption.
         """
         if self.failed is None:
-            with contextlib.suppress(OSError):  # this file only helps detect corruption
+            with contextlib.suppress(OSError):  # the synced-length file only helps detect corruption
                 self._mark.sync()
         self._mark.close()
         self._file.close()

@@ -18,7 +18,9 @@ from kube.store.errors import CorruptError
 
 MAGIC = b"\xa7wal"
 _FRAME = struct.Struct("<4sIII")
-"""The magic number, the length of the payload, the number of synced bytes, and the CRC."""
+"""The header of a log record: the magic number, the payload length, how many bytes of the file were already
+synced to disk, and the CRC.
+"""
 FRAME_BYTES = _FRAME.size
 _MAX_SEARCH_FACTOR = 64
 _SPREAD = 0x9E3779B1
@@ -49,7 +51,7 @@ def encode_frame(payload: bytes, *, offset: int, synced: int, salt: int) -> byte
 
 
 def _frame_header_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
-    """Returns the CRC of the frame header, which seeds the CRC of the payload."""
+    """Returns the CRC of a frame's header. It is the initial value for computing the CRC of the payload."""
     seed = (salt + offset * _SPREAD) & 0xFFFFFFFF
     return zlib.crc32(_FRAME.pack(MAGIC, length, synced, 0), seed)
 
@@ -95,11 +97,11 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord
 def count_torn_tail_bytes(
     file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
 ) -> int:
-    """Returns the length of the torn write after ``end``, the end of the intact records. The caller must
-    truncate those bytes.
+    """Returns the length of the incomplete write that follows the intact records, which end at offset
+    ``end``. The caller must truncate those bytes.
 
-    Raises DamagedFileError if synced data is damaged. The first ``synced`` bytes count as synced. A
-    ``sealed`` segment (any but the last) is synced entirely.
+    Raises DamagedFileError if the damaged data had already been flushed to disk. That is the case before
+    offset ``synced``, and anywhere in a ``sealed`` segment (any segment but the last).
     """
     if end < synced:
         raise DamagedFileError(
@@ -117,8 +119,9 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Returns the offset of an intact record proving that the damaged bytes at ``end`` had been synced, or
-    None. Such damage is corruption, not a torn write.
+    """Searches past the damage at offset ``end`` for an intact record that was written after the damaged
+    bytes had been synced. Returns its offset, or None. Such a record proves that the damage is corruption,
+    not an interrupted write.
 
     The search reads at most ``_MAX_SEARCH_FACTOR`` times the segment size, because a stored value that
     imitates many long records could otherwise make it very slow.

@@ -34,13 +34,15 @@ Intern = Callable[[list[Entry]], list[Entry]]
 
 
 class RecoveredLog(Struct):
-    """The log contents after the snapshot at index ``start``, accumulated during replay."""
+    """The Raft state and log entries that recovery has read from the WAL. ``start`` is the index of the
+    snapshot that the entries follow.
+    """
 
     start: int
     hard_state: HardState
     entries: list[Entry]
     start_term: int = 0
-    """The term of the log entry at the snapshot's index (``start``), or 0 if that entry was not read."""
+    """The Raft term of the log entry at index ``start``, or 0 if recovery did not read that entry."""
     size: int = 0
     """The total size of the records in bytes."""
     snapshot_size: int = 0
@@ -64,9 +66,11 @@ def recover_wal_and_snapshot(
 ) -> tuple[Snapshot, RecoveredLog, Wal]:
     """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
-    The last segment is rewritten, because after a failed sync the page cache may hold data that is not on
-    disk. Raises OSError, CorruptError (DamagedFileError if the location is known), or CodecError for a newer
-    format.
+    The last log segment is rewritten, because after a failed fsync the page cache may hold data that is not
+    on disk.
+
+    Raises OSError, CodecError for a newer file format, or CorruptError. If the location of the damage is
+    known, the CorruptError is a DamagedFileError.
     """
     disk = site.disk
     for name in disk.list():
@@ -234,7 +238,9 @@ def _replay_record(
 
 
 def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
-    """Repairs the log if the process crashed after saving a leader's snapshot, but before noting that in the log."""
+    """Repairs the log after a crash that happened between saving the leader's snapshot and recording that
+    snapshot in the log.
+    """
     if tail.start_term and tail.start_term != snapshot.term:
         tail.entries = []  # these entries conflict with the snapshot
     state = tail.hard_state

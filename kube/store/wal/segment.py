@@ -49,8 +49,8 @@ class SnapshotMarkerRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class WalWriteBatch(msgspec.Struct, frozen=True, array_like=True):
-    """The data persisted for one Ready. The hard state is always included, and ``snapshot`` is replayed
-    before ``entries``.
+    """The data that Raft asks to persist in one step (one ``Ready``). It always includes the term, vote and
+    commit index. Recovery applies ``snapshot`` before ``entries``.
     """
 
     term: int
@@ -108,8 +108,10 @@ def encode_batch(batch: WalWriteBatch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
-    """Decodes a log record whose CRC has already been checked. Raises DamagedFileError on failure, which
-    means that another program wrote the record.
+    """Decodes a log record whose CRC has already been checked.
+
+    Raises DamagedFileError if decoding fails. Since the CRC is valid, another program must have written the
+    record.
     """
     try:
         stored = _decode_batch(payload)
@@ -123,15 +125,14 @@ def to_snapshot_marker_record(snapshot: Snapshot) -> SnapshotMarkerRecord:
     return SnapshotMarkerRecord(snapshot.index, snapshot.term, snapshot.conf)
 
 
-# ---- the sync mark
-# ------------------------------------------------------------------------------------------
+# ---- the record of how far the log has been synced
 
 
 class SyncedOffsetMarker(msgspec.Struct, frozen=True, array_like=True):
-    """Records that the first ``offset`` bytes of segment ``sequence`` have been synced.
+    """Records that log segment number ``sequence`` has been synced to disk up to byte ``offset``.
 
-    The mark is written after every sync of the log, but is itself synced only on close. After a crash, the
-    mark may be damaged or outdated, but it never claims more bytes than were synced.
+    This marker is written after every sync of the log, but is itself synced only on close. After a crash, it
+    may be damaged or outdated, but it never claims more bytes than were synced.
     """
 
     sequence: int
@@ -139,7 +140,7 @@ class SyncedOffsetMarker(msgspec.Struct, frozen=True, array_like=True):
 
 
 SYNCED = "synced"
-"""The name of the file that holds the sync mark."""
+"""The name of the file that records how much of the write-ahead log has been synced to disk."""
 MARK_BYTES = 24
 
 

@@ -50,10 +50,8 @@ class StorageOptions(Struct, frozen=True, kw_only=True):
 
 
 class InternPool:
-    """Deduplicates equal KeyValue objects and log entries across in-process members while their directories
-    are loaded.
-
-    At run time, members in one process share these objects too.
+    """Lets the store members in one process share equal KeyValue objects and log entries when they load their
+    data from disk.
     """
 
     def __init__(self) -> None:
@@ -69,8 +67,8 @@ class InternPool:
 
 
 class WalStorage(MemoryStorage):
-    """Disk-backed Raft storage. It owns ``disk`` and keeps it locked until ``close``. After an OSError, check
-    ``failed``.
+    """Disk-backed Raft storage. It owns ``disk`` and keeps it locked until the storage is closed. If a method
+    raises OSError, the ``failed`` property tells whether the error is fatal.
     """
 
     is_on_disk: ClassVar[bool] = True
@@ -93,19 +91,19 @@ class WalStorage(MemoryStorage):
         self._incoming: Snapshot | None = None
         """A snapshot from the leader that is not on disk yet."""
         self._unmarked: Snapshot | None = None
-        """A snapshot from the leader that has not been recorded in the log yet."""
+        """A snapshot received from the leader whose marker record has not been written to the write-ahead log yet."""
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
         self._abandoned: list[tuple[list[SnapshotWriter], Syncer]] = []
-        """The writers of interrupted snapshots. Each is stored with its syncer, because the syncer's thread
-        may still be using the writer.
+        """The writers of interrupted snapshots. Each is paired with its disk I/O executor (``Syncer``), whose
+        thread may still be using the writer.
         """
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
         self._writing = False
         self._make_room = False
-        """Whether the older snapshot on disk must be deleted before the next snapshot is written."""
+        """Whether to free disk space by deleting all but the newest snapshot before the next one is written."""
         self._snapshot_wanted: Callable[[Snapshot], None] | None = None
         super().apply_snapshot(snapshot)
         super().save(tail.hard_state, tail.entries, must_sync=True)
@@ -121,7 +119,7 @@ class WalStorage(MemoryStorage):
         snapshot: Snapshot,
         options: StorageOptions | None = None,
     ) -> "WalStorage":
-        """Creates the storage for a member that starts from ``snapshot`` and its configuration. This call
+        """Creates the on-disk storage of a new Raft member, with ``snapshot`` as its initial state. This call
         blocks.
 
         Raises FileExistsError if the directory already holds a member. May also raise DirectoryLockedError or
@@ -208,10 +206,10 @@ class WalStorage(MemoryStorage):
         super().apply_snapshot(snapshot)
 
     async def sync_to_disk(self, syncer: Syncer) -> None:
-        """Waits until everything that was saved is durable. After an OSError, ``failed`` is set.
+        """Waits until everything that was saved is durable. An OSError also sets the ``failed`` attribute.
 
-        On a file system without preallocation, the disk may turn out to be full. This then waits for free
-        space, because Raft has already accepted the writes.
+        On a file system without preallocation, the disk may turn out to be full. The method then waits for
+        free space, because Raft has already accepted the writes.
         """
         incoming = self._incoming
         if incoming is not None:
@@ -254,7 +252,9 @@ class WalStorage(MemoryStorage):
     # ---- snapshots of this member's state machine
 
     def set_snapshot_due_callback(self, wanted: Callable[[Snapshot], None] | None) -> None:
-        """Registers a callback that receives each snapshot due for ``write_snapshot``. None unregisters it."""
+        """Registers the callback that is called with a snapshot when it is time to write it with
+        ``write_snapshot``. None unregisters the callback.
+        """
         self._snapshot_wanted = wanted
         self._writing = False
 
@@ -264,17 +264,18 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a smaller snapshot. ``state_bytes`` is the data's
-        approximate size; nothing happens unless the data has shrunk.
+        """Frees space on a full disk by requesting a new snapshot. Does nothing unless ``state_bytes``, the
+        approximate size of the current data, is below the size of the snapshot on disk.
 
-        To make room, the fallback snapshot and the log segments that only it needs are deleted first.
+        To make room for the new snapshot, the older backup snapshot is deleted first, along with the log
+        segments that only it needs.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot_write(make_room=True)
 
     def _request_snapshot_write(self, *, make_room: bool = False) -> None:
-        """Requests that a snapshot be written. Does nothing if a snapshot from the leader is pending, because
-        ``sync_to_disk`` will write that snapshot.
+        """Asks for a snapshot to be written to disk. Does nothing if a snapshot received from the leader is
+        still unwritten, because ``sync_to_disk`` will write that one.
         """
         if self._snapshot_wanted is not None and self._incoming is None:
             self._make_room |= make_room

@@ -20,7 +20,9 @@ from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, 
 
 
 class _DefaultClassPlugin:
-    """Sets the default StorageClass or IngressClass on an object that specifies no class. Subclasses define:
+    """Sets the default StorageClass or IngressClass on an object that specifies no class.
+
+    Subclasses define these attributes:
     - ``attribute``: the spec field that names the class.
     - ``annotation``: the legacy annotation that names the class.
     - ``marks``: the annotations that make a class the default.

@@ -148,8 +148,8 @@ def _iter_min_max_violations(
 ) -> Iterator[str]:
     """Yields an error if a resource's request or limit violates a LimitRange minimum or maximum.
 
-    The keyword arguments ``request`` and ``limit`` are checked in the order passed. Only the first must
-    contain the resource.
+    Pass the amounts as ``request=`` and ``limit=``. They are checked in the order passed, and it is also an
+    error if the one passed first lacks the resource.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

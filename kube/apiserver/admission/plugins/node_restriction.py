@@ -45,7 +45,9 @@ _NODE_RESTRICTION_DOMAIN: Final = ".node-restriction.kubernetes.io"
 _NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 
 Check = Callable[[AdmissionContext, str], Coroutine[Any, Any, None] | None]
-"""Raises ApiError if the given node may not make the request. Returns a coroutine if it needs to look up an object."""
+"""A function that takes a request and a node name, and raises ApiError if that node may not make the request.
+It returns a coroutine if it needs to look up an object.
+"""
 
 
 class NodeRestriction:
@@ -157,11 +159,13 @@ class NodeRestriction:
             await self._check_audience(ctx, pod, spec.audiences)
 
     async def _check_audience(self, ctx: AdmissionContext, pod: Pod, audiences: tuple[str, ...]) -> None:
-        """Requires that one of the pod's volumes uses the audience, or that the node is authorized for it."""
+        """Raises ApiError unless one of the pod's volumes uses the requested token audience, or the node is
+        authorized to request that audience.
+        """
         if len(audiences) > 1:
             raise forbidden_error(ctx, "node may only request 0 or 1 audiences")
         audience, missing = "".join(audiences), []
-        # Projected volumes come first, because they need no look-up.
+        # Check projected volumes before CSI volumes, because that needs no other API objects.
         if any(_has_projected_token_for_audience(volume, audience) for volume in pod.spec.volumes):
             return
         for volume in pod.spec.volumes:
@@ -233,7 +237,9 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node may use this signer for pods whose podCertificate volumes don't name it."""
+        """Returns whether the node may request certificates from this signer even if the pod has no
+        podCertificate volume for the signer.
+        """
         asked = Attributes(
             user=ctx.user,
             verb="request-serviceaccounts-podcertificate-signer",

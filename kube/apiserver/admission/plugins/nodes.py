@@ -27,8 +27,8 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 class TaintNodesByCondition:
     """Adds the not-ready taint to new nodes. The node lifecycle controller removes the taint later.
 
-    This process's own nodes are not tainted if they are created Ready. With thousands of nodes, that halves
-    the startup time.
+    Nodes that run in this process and are already Ready when created get no taint. This halves the startup
+    time of a cluster with thousands of nodes.
     """
 
     name = "TaintNodesByCondition"

@@ -19,7 +19,9 @@ LEVELS: Final = ("privileged", "baseline", "restricted")
 
 
 class _VersionedSecurityCheck(Struct, frozen=True):
-    """A check, the minor version that introduced it, and the baseline check that it supersedes."""
+    """A Pod Security check. ``since`` is the Kubernetes minor version that introduced it. ``contains`` is the
+    baseline-level check that it replaces, if any.
+    """
 
     check: Check
     since: int = 0

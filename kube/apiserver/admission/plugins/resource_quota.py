@@ -86,8 +86,8 @@ class ResourceQuotaAdmission:
                 ctx.undo.append(partial(self._refund_quota_usage, ctx, quota, delta, restricted))
 
     async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
-        """Returns the DeviceClasses' extended resource names. For a claim generated for a pod's extended
-        resources, the result also includes that pod's quota usage.
+        """Returns the extended resource name of each DeviceClass. If the ResourceClaim being admitted was
+        generated for a pod's extended resources, also returns that pod's quota usage.
         """
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
         if resources and (name := extended_resource_claim_pod_name(claim)):

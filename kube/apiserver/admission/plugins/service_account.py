@@ -72,8 +72,8 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._rng = rng
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """Caches the mutated pod specs. Pods from one template therefore share a spec object, including its
-        random token volume name.
+        """A cached version of ``_apply_service_account``. Pods from one template therefore share one spec
+        object, and so have the same random name for their token volume.
         """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
@@ -100,8 +100,8 @@ class ServiceAccountAdmission:
         return replace(spec, **changes) if changes else spec
 
     async def _wait_for_service_account(self, ctx: AdmissionContext, name: str) -> v1.ServiceAccount:
-        """Looks up the ServiceAccount in the store, retrying for the default one. Raises ApiError (403) if it
-        is not found.
+        """Reads the ServiceAccount from the store. The ``default`` account may not have been created yet, so
+        its lookup is retried. Raises ApiError (403) if the account is not found.
         """
         namespace = ctx.namespace
         attempts = _DEFAULT_ACCOUNT_ATTEMPTS if name == DEFAULT_NAME else 1

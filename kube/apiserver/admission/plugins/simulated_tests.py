@@ -17,7 +17,9 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""Returns the pod's images that have neither a simulated behavior nor a local program configured."""
+"""A function that returns those of a pod's images for which neither a simulated behavior nor a host program
+is configured.
+"""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

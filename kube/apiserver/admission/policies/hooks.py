@@ -52,8 +52,8 @@ class CompiledPolicyCache(Generic[Compiled]):
     def get_policies_with_bindings(
         self, policies: Sequence[Policy], bindings: Sequence[Binding]
     ) -> tuple[PolicyWithBindings[Compiled], ...]:
-        """Returns the policies that have a binding. The result is cached until the caller passes a different
-        list object.
+        """Returns the policies that have a binding. The result is cached for as long as the caller passes the
+        same two list objects.
         """
         if self._seen is None or self._seen[0] is not policies or self._seen[1] is not bindings:
             bound: dict[str, list[tuple[Binding, MatchCriteria]]] = {}

@@ -28,7 +28,7 @@ class PolicyInvocation(Struct, frozen=True):
     hook: PolicyWithBindings[Any]
     binding: Any
     row: Resource
-    """The resource in the version that the policy matched."""
+    """The requested resource, in the API version that the policy's rules matched."""
     params: Mapping[str, Any] | None
 
 

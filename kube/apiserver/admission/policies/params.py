@@ -33,8 +33,8 @@ class ParamResolver:
     async def find_params(
         self, kind: ParamKind | None, ref: ParamRef | None, namespace: str
     ) -> Sequence[Mapping[str, Any] | None]:
-        """Returns the values of `params`; the policy runs once for each. `namespace` is the request's
-        namespace.
+        """Returns the policy's parameter objects. The policy runs once for each, with the object as its
+        `params` variable. `namespace` is the request's namespace.
 
         Raises ConfigurationError.
         """

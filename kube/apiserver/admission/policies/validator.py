@@ -37,7 +37,9 @@ class PolicyValidationOutcome(Struct, frozen=True):
     annotations: Sequence[tuple[str, str]] = ()
     """The (key, value) audit annotations."""
     faults: Sequence[Denial] = ()
-    """Errors from evaluating audit annotations. They reject the request regardless of the binding's actions."""
+    """Errors from evaluating audit annotations. Any such error rejects the request, regardless of the policy
+    binding's ``validationActions``.
+    """
 
 
 class CompiledValidatingPolicy(CompiledPolicy):

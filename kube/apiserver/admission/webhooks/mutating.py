@@ -103,7 +103,9 @@ class Dispatcher:
 
 
 def _apply_patch(data: bytes, patch: list[JsonTree], max_nested_json_objects: int) -> bytes:
-    """Raises PatchError, or DecodeError if the patched object is too large to decode."""
+    """Applies a webhook's JSON patch to ``data``. Raises PatchError, or DecodeError if the patched object is
+    too large to decode.
+    """
     charge_loop_work_budget(2 * len(data))
     patched = encode(json_patch.apply_json_patch(parse_json(data), patch))
     try:

@@ -176,10 +176,10 @@ class PodConnectHandler:
 def _drop_disabled_websocket_protocol(
     request: HttpRequest, subresource: str, features: EnabledFeatureGates
 ) -> HttpResponse | None:
-    """Removes a disabled WebSocket subprotocol from the request. If no subprotocol is left, returns a 403
-    response, which makes kubectl fall back to SPDY.
+    """Removes a WebSocket subprotocol from the request if its feature gate is off. If no subprotocol is left,
+    returns a 403 response, which makes kubectl fall back to SPDY.
 
-    From Kubernetes 1.36, nothing is removed, because kubelets support these subprotocols themselves.
+    From Kubernetes 1.36 on, nothing is removed, because kubelets support these subprotocols themselves.
     """
     if subresource == "portforward":
         protocol, is_on = "SPDY/3.1+portforward.k8s.io", "PortForwardWebsockets" in features

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 class KubeletPodPortResolver:
-    """Implements ``kube.apiserver.webhook.services.PodPortResolver``."""
+    """Finds the address of a pod's port through the pod's kubelet. Implements
+    ``kube.apiserver.webhook.services.PodPortResolver``.
+    """
 
     def __init__(
         self, pods: ObjectLookup, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
@@ -26,8 +28,8 @@ class KubeletPodPortResolver:
         self._remote = remote
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress:
-        """Raises OutgoingRequestError if nothing is listening on the port. The message explains how to start a
-        server there.
+        """Returns an address at which the pod's port can be reached. If nothing is listening on the port,
+        raises OutgoingRequestError with a message that explains how to start a server there.
         """
         found: Pod | None = await self._pods.get(namespace, pod)
         node = "" if found is None else found.spec.node_name

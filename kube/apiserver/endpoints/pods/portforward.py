@@ -29,8 +29,8 @@ _READ_CHUNK_BYTES: Final = 32 * 1024
 
 
 class PortForwardSession:
-    """One client's port-forward session. ``pod`` is the name shown in error messages. ``ports`` is used only
-    by plain WebSocket clients, since SPDY clients name the port in each channel.
+    """One client's port-forward session. ``pod`` is the pod's name for error messages. The ``ports`` argument
+    applies only to plain WebSocket clients, because SPDY clients send a port with each stream.
     """
 
     def __init__(self, connect: Connect, pod: str, ports: Sequence[int], protocol: str) -> None:

@@ -56,8 +56,9 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 class RemoteKubelets:
     def __init__(self, nodes: ObjectLookup, trust: Callable[[], TlsConfig], dial: Dial | None = None) -> None:
-        """``trust`` returns the current TLS settings for connecting to kubelets. ``dial`` connects to a node
-        in a separate network, or returns None if the node is not there.
+        """``trust`` is a callback that returns the current TLS settings for kubelet connections. ``dial`` is
+        a callback that connects to a node in a separate network, and returns None for a node outside that
+        network.
         """
         self._dial_inside = dial
         self._nodes = nodes

@@ -191,7 +191,7 @@ def _parse_resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> 
 
 
 def _validate_or_raise(validate: Callable[[Any, Field], None], obj: Any) -> None:
-    """Raises ApiError (422)."""
+    """Runs ``validate`` on the object, and raises ApiError (422) if it reports errors."""
     if errors := collect_errors(validate, obj):
         raise invalid_object(f".{GROUP}", "", errors)  # upstream's error has an empty kind here
 

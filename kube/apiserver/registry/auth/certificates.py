@@ -62,7 +62,9 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Restores the stored conditions of type `kind`. Added or removed conditions are left for validation to reject."""
+    """Replaces the conditions of type `kind` in `new` with those in `old`. If their number differs, returns
+    `new` unchanged, so that validation rejects it.
+    """
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
         return new

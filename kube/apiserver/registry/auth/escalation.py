@@ -82,8 +82,8 @@ class EscalationGuard:
         except ApiError as error:
             if error.code != 404:
                 raise
-            # The role is missing, but upstream's error says "rolebindings" or "clusterrolebindings", so do
-            # the same.
+            # To match upstream, the error names "rolebindings" or "clusterrolebindings", although it is the
+            # role that is missing.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._require_user_has_permissions(ctx, binding.metadata.name, role.rules)
 

@@ -116,7 +116,7 @@ class TokenRest(CreateOnlyRestHandler):
         return ObjectResult(replace(request, status=status), created=True)
 
     async def _get_object(self, ctx: Context, plural: str, name: str, group: str = "") -> Any:
-        """Raises ApiError (404)."""
+        """Returns the named object, from the request's namespace if it is namespaced. Raises ApiError (404)."""
         store = self._store_of(group, plural)
         namespace = ctx.namespace if store.resource.namespaced else ""
         inner = replace(ctx, resource=store.resource, subresource="", namespace=namespace, name=name)
@@ -235,7 +235,9 @@ def _validate_attestations(spec: TokenRequestSpec, field: Field) -> None:
 
 
 def _webhook_matches(webhook: Any, audience: str, group: str) -> bool:
-    """Returns whether the audience is the webhook's URL, and one of its rules names the API group."""
+    """Returns whether the token audience equals the webhook's URL and one of the webhook's rules covers the
+    API group.
+    """
     url = webhook.client_config.url
     if (service := webhook.client_config.service) is not None:
         url = f"https://{service.name}.{service.namespace}.svc:{service.port or 443}{service.path or '/'}"

@@ -1,5 +1,5 @@
-"""Strategies for ResourceClaims, their templates and device taints. Admin access requires a label on the
-namespace.
+"""The create and update strategies for ResourceClaims, their templates and device taints. A claim may request
+admin access to devices only if its namespace has a label that allows it.
 
 Source of the semantics: pkg/registry/resource (utils.go); KEP-5018.
 """

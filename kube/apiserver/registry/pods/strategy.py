@@ -64,7 +64,7 @@ class PodStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
         if new.status is not old.status:
             new = replace(new, status=old.status)
-        # Keep spec.resources, which older clients omit.
+        # If the update omits spec.resources, as older clients do, keep the old value.
         is_omitted = new.spec.resources is None and old.spec.resources is not None
         if is_omitted and "PodLevelResourcesFixDefaulting" in ctx.features:
             new = replace(new, spec=replace(new.spec, resources=old.spec.resources))

@@ -41,8 +41,9 @@ class InvalidAddressError(AllocationError):
 class IPAllocator:
     """Allocates cluster IPs.
 
-    - ``default``: the comma-separated default Service CIDRs, which may have no ServiceCIDR object.
-    - ``prepare``: waits until every existing Service has its IPAddress objects.
+    - ``default``: the default Service CIDRs, separated by commas. They need not exist as a ServiceCIDR
+      object.
+    - ``prepare``: a callback that waits until every existing Service has its IPAddress objects.
     """
 
     def __init__(

@@ -14,8 +14,8 @@ from kube.apiserver.registry.services import ip_addresses
 
 
 class RepairAction(Struct, frozen=True):
-    """A repair action. ``step`` says whether to recreate the IPAddress, delete it, or only report the
-    problem. ``reason`` and ``note`` go in the Event.
+    """How to repair the IPAddress object of a Service IP: ``step`` is to recreate it, delete it, or only
+    report the problem. ``reason`` and ``note`` are for the Event that is recorded.
     """
 
     step: Literal["write", "delete", "report"]

@@ -13,8 +13,10 @@ from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, Storage, S
 
 
 class LegacyIPAllocator(IPAllocator):
-    """Uses only the default ranges, and learns the allocated IPs from a watch on Services. Two API servers
-    can allocate the same IP if they do so within milliseconds of each other.
+    """The Service IP allocator for when the MultiCIDRServiceAllocator gate is off. It uses only the default
+    ranges, and learns the allocated IPs by watching Services.
+
+    Two API servers can allocate the same IP if they do so within milliseconds of each other.
     """
 
     def __init__(self, default: str, addresses: Store, ranges: Storage, services: Storage) -> None:

@@ -24,8 +24,8 @@ class NumberRange(NamedTuple):
     static: int
 
     def iter_candidates(self, rng: SeededRandom) -> Iterator[int]:
-        """Yields all numbers in allocation order: the dynamic part of the range, then the static part. Each
-        part starts at a random offset.
+        """Yields all numbers in allocation order. The static part of the range, which is set aside for
+        explicit requests, comes last. Each part starts at a random offset.
         """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):

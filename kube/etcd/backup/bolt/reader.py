@@ -24,7 +24,9 @@ _SECOND_META_PAGE_OFFSETS: Final = tuple(1 << power for power in range(9, 25))
 invalid.
 """
 _ROOT_PARENT: Final = 1
-"""The dummy parent page ID of the root bucket. Page 1 is a meta page, so it is never a real parent."""
+"""The ``parent`` file offset for the root bucket, which has no parent. Offset 1 lies in a meta page, so no
+real parent has it.
+"""
 _BAD_ELEMENT_POSITION_MESSAGE: Final = "an element is outside of its page, or overlaps another element"
 
 
@@ -214,11 +216,11 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """Returns the offset at which the element headers end and their data begins. Raises CorruptFileError if
-    the headers don't fit in the node.
+    """Returns the offset in a B+tree node at which the element headers end and the data begins. Raises
+    CorruptFileError if the headers don't fit in the node.
 
-    Callers use the offset to reject overlapping elements, which could make a small file expand to a huge
-    size.
+    Callers use the offset to reject elements that overlap, because a small file with such elements could
+    decode to a huge size.
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):

@@ -35,7 +35,7 @@ page with one 2 KB value would be half empty.
 ELEMENTS_PER_YIELD: Final = 500
 """How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
-"""bbolt's size limit for an inline bucket."""
+"""The maximum size of a bucket that bbolt stores inside its parent's page."""
 _MAX_ELEMENTS: Final = 0xFFFF
 _FREELIST_PAGE: Final = 2
 
@@ -62,7 +62,7 @@ class _BTreePageLayout:
         self.counts = array("H")
         """The number of elements of each leaf."""
         self.pages = array("I")
-        """The number of pages of each leaf."""
+        """For each leaf node of the B+tree, the number of pages that it occupies."""
         self.levels: list[int] = []
         """The number of branch nodes on each level, from the bottom up."""
         self.first = self.root = 0
@@ -145,8 +145,8 @@ class BulkWriter:
         self.size = self._root.assign_pages(behind) * PAGE_BYTES
 
     def encode_btree_nodes(self) -> Iterator[tuple[int, bytes]]:
-        """Yields (element count, padded bytes) for each tree node in file order. ``assign_pages`` must have
-        finished.
+        """Yields (element count, page-padded bytes) for each B+tree node, in file order. Call this only after
+        ``assign_pages`` has finished.
         """
         last = self.size // PAGE_BYTES
         meta = MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)

@@ -1,9 +1,10 @@
 """The server side of one HTTP/2 connection (RFC 9113), as a state machine without I/O.
 
-Bytes to write are collected in ``output``. The ``wake`` callback signals new output, except during
-``receive``.
+Bytes to write are collected in ``output``. The ``wake`` callback is called when there is new output, unless a
+``receive`` call produced it.
 
-A protocol violation ends the stream or the connection, as the RFC specifies. A peer's memory use is bounded.
+A protocol violation ends the stream or the connection, as the RFC specifies. A client can't make the server
+use unbounded memory.
 """
 
 from collections import deque
@@ -226,16 +227,16 @@ class Connection:
             self._write_trailers(stream)
 
     def is_congested(self) -> bool:
-        """Returns whether too much data is queued. Callers should then ``call_when_not_congested`` before
-        producing more.
+        """Returns whether too much outgoing data is queued. If so, wait with ``call_when_not_congested``
+        before sending more.
         """
         return self._queued + (self._unwritten if self.output else 0) > _MAX_QUEUED_BYTES
 
     def call_when_not_congested(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested.
 
-        Callbacks run one at a time. Return False to pass to the next callback. Otherwise, send the data and
-        then call ``wake_next_waiter``.
+        Callbacks run one at a time. A callback that returns False lets the next one run. If it returns True,
+        its owner must send its data and then call ``wake_next_waiter``.
         """
         self._waiting.append(turn)
 

@@ -1,4 +1,4 @@
-"""One stream of a connection: its windows, and its queue of data to send."""
+"""One HTTP/2 stream, with its flow control windows and its queue of data to send."""
 
 from collections import deque
 from typing import Protocol
@@ -48,7 +48,9 @@ class Stream:
         self.send_window = send_window
         self.receive_window = receive_window
         self.unconsumed = 0
-        """Bytes that the receiver has processed but that have not been returned in a WINDOW_UPDATE yet."""
+        """The number of received bytes that have been processed, but not yet credited back to the peer with a
+        WINDOW_UPDATE frame.
+        """
         self.receiver: StreamReceiver | None = None
         self.remote_closed = False
         self.ended = False

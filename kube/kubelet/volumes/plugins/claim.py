@@ -67,7 +67,7 @@ async def resolve_pvc(
         if (former := provisioned.find_legacy_directory(name)) is not None:
             return ResolvedVolume(
                 former, read_only, is_managed=True
-            )  # pods need fsGroup to write to a directory that an older release created
+            )  # an older release created this directory, and pods can write to it only with fsGroup
         return ResolvedVolume(provisioned.ensure_directory(name), read_only)
     if spec.host_path is not None:
         path, is_locked = resolve_host_path(spec.host_path.path, extra_mounts)

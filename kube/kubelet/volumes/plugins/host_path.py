@@ -46,9 +46,10 @@ def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, boo
 
 
 async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
-    """Checks a hostPath's type, creating the path if the type asks for that. This runs inside the node,
-    because the node has its own /run. Raises ValueError for the wrong type, or RuntimeServiceError if the
-    path can't be created.
+    """Checks a hostPath's type, and creates the path for an ``OrCreate`` type. The commands run inside the
+    node's namespaces, because some directories, such as /run, differ from the host's.
+
+    Raises ValueError for the wrong type, or RuntimeServiceError if the path can't be created.
     """
     path, type_ = source.path, source.type or ""
     if type_:

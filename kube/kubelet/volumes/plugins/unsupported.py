@@ -11,7 +11,7 @@ _SUPPORTED_VOLUMES_HINT: Final = "use a PVC with the StorageClass standard, a ho
 
 
 def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueError:
-    """Returns the error to raise. Its message begins with upstream's wording."""
+    """Returns the error for a volume type that this node can't mount. The message begins like upstream's."""
     if (served := volume.csi or find_csi_migrated_plugin(volume)) is not None:
         return ValueError(
             f"driver name {served.driver} not found in the list of registered CSI drivers. "

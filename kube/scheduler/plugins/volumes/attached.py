@@ -18,7 +18,7 @@ from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.framework.handle import FrameworkHandle
 
 _UNCOUNTED_IN_TREE_PLUGINS: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
-"""The migrated in-tree plugins whose volumes upstream doesn't count."""
+"""The in-tree volume plugins, migrated to CSI, whose volumes upstream doesn't count towards a node's volume limit."""
 
 Volumes = Mapping[str, str]
 """Maps each ``DRIVER/VOLUME_HANDLE`` to its driver."""
@@ -159,7 +159,7 @@ def _inline_driver_and_handle(volume: Volume, namespace: str) -> tuple[str, str]
 
 def _pv_driver_and_handle(volume: PersistentVolume | None, source: Any) -> tuple[str, str]:
     """Returns the volume's CSI driver and handle, or two empty strings if it doesn't count toward volume
-    limits. ``source`` is checked for an in-tree volume type that has been migrated to CSI.
+    limits. ``source`` is the volume source before its translation to CSI.
     """
     plugin = find_csi_migrated_plugin(source)
     if (

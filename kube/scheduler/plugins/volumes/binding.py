@@ -48,8 +48,8 @@ class VolumeBinding(VectorPlugin):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[str, ...] | None:
-        """Returns the pod's signature. Pods can share cached results if all their PVCs need new volumes from
-        the same StorageClasses.
+        """Returns the key under which this plugin's results for the pod are cached. Returns None, which
+        disables caching, unless every PVC of the pod is waiting for a newly provisioned volume.
         """
         if not pod.facts.uses_storage:
             return ()
@@ -94,7 +94,7 @@ class VolumeBinding(VectorPlugin):
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        # The filter result is missing if the profile enables this plugin for Score but not for Filter.
+        # There is no Filter result if the scheduler profile enables this plugin only for Score.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.score_nodes(verdict, view.columns)[view.rows]
 
@@ -122,8 +122,8 @@ class VolumeBinding(VectorPlugin):
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
         """Returns the existing volumes that each of the pod's PVCs can bind to.
 
-        If ``verdict`` was cached for another pod, the lists are empty, because only pods that need new
-        volumes for all PVCs share results.
+        A cached ``verdict`` from another pod is reused only if all PVCs need new volumes, so the lists are
+        empty in that case.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options
@@ -177,7 +177,9 @@ class VolumeBinding(VectorPlugin):
         self._known.claims.when_reached(patched.metadata.resource_version, forget)
 
     def object_changed(self, old: Any, new: Any) -> None:
-        """Indexes free volumes, and rechecks the pods that are waiting for the changed PVC or volume."""
+        """Handles a changed PVC or PersistentVolume: updates the index of free volumes, and rechecks the pods
+        that are waiting for that object to be bound.
+        """
         keys: list[str] = []
         for obj in (old, new):
             if isinstance(obj, PersistentVolumeClaim):

@@ -41,7 +41,7 @@ REASONS: Final = (
     (4, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"),
     (8, "node(s) did not have enough free storage"),
 )
-"""The reasons for rejecting a node, each with its bit in the node's rejection code."""
+"""Pairs of (bit, message) for each reason to reject a node. A node's filter result is a bitmask of these reasons."""
 _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
@@ -76,11 +76,15 @@ class VolumeMatcher:
         self.classes: Lister[StorageClass] = handle.lister(StorageClass)
         self._capacities = StorageCapacities(handle)
         self.selected: dict[str, str] = {}
-        """Maps each PVC UID to its selected node, until the cache shows the selection."""
+        """Maps each PVC's UID to the node that the scheduler selected for it. An entry is kept until the
+        informer cache shows that selection.
+        """
         self.taken: dict[str, str] = {}
         """Maps each volume name to the UID of the PVC that it was chosen for, until the cache shows the binding."""
         self._buckets: dict[_Bucket, dict[str, PersistentVolume]] = {}
-        """The volumes that PVCs can bind to, keyed by ``_Bucket`` and then by volume name."""
+        """The PersistentVolumes that PVCs can bind to, keyed by (StorageClass, claimRef namespace, claimRef
+        name) and then by volume name.
+        """
         for volume in self.volumes:
             self.on_volume_changed(None, volume)
 
@@ -176,8 +180,8 @@ class VolumeMatcher:
         columns: NodeColumns,
         taken: dict[str, Bools],
     ) -> None:
-        """Evaluates an unbound PVC. ``taken`` maps each volume name to the nodes on which that volume is
-        already chosen for another PVC of the same pod.
+        """Picks a volume for an unbound PVC on each node, and records the result in ``verdict``. ``taken``
+        maps each volume name to the nodes on which another PVC of the same pod already uses that volume.
         """
         options: list[tuple[PersistentVolume, Bools]] = []
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0

@@ -26,7 +26,9 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _VOLUME_LIMIT_EXCEEDED_CODE: Final = 1
 _FIRST_MISSING_DRIVER_CODE: Final = 2
-"""The first of the rejection codes for a missing CSI driver. Each driver that the pod requires has its own code."""
+"""The rejection code for a node that lacks the first CSI driver that the pod requires. The pod's other
+drivers use the following codes.
+"""
 
 
 class NodeVolumeLimits(VectorPlugin):

@@ -27,8 +27,9 @@ class VolumeBindingPlan(Struct, eq=False):
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The pod's entries in ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``, as (dict, key) pairs for
-    Unreserve to remove. A shared PVC's entry belongs to the first pod that chose it.
+    """The reservations that Unreserve must undo for this pod, as (dict, key) pairs in
+    ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``. If pods share a PVC, only the first one holds its
+    reservation.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""

@@ -33,7 +33,9 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _ReadWriteOncePodPvcState(Struct):
-    """The pod's ReadWriteOncePod PVCs, and how many times other pods use them."""
+    """The names of the pod's ReadWriteOncePod PVCs (``names``), and the number of uses of those PVCs by other
+    pods (``users``).
+    """
 
     names: frozenset[str]
     users: int

@@ -46,8 +46,8 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Returns the cache key for the pod's filter results: ``()`` if its volumes have no zone labels, and
-        otherwise None, which disables caching.
+        """Returns the key under which this plugin's results for the pod are cached. All pods whose volumes
+        have no zone labels share the key ``()``. Other pods get None and are not cached.
         """
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
@@ -77,7 +77,9 @@ class VolumeZone(VectorPlugin):
         return zones
 
     def _unbound_pvc_failure_reason(self, claim: PersistentVolumeClaim) -> str:
-        """Returns the reason that an unbound PVC will not get a volume for the pod, or an empty string."""
+        """Returns why an unbound PVC prevents scheduling the pod, or an empty string if its StorageClass uses
+        WaitForFirstConsumer.
+        """
         name = get_pvc_storage_class_name(claim)
         if not name:
             return "PersistentVolumeClaim had no pv name and storageClass name"

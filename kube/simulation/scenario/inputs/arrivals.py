@@ -28,8 +28,8 @@ SINGLE_ARRIVAL_AT_START: Final = TracePodBatch(at=0.0)
 def generate_arrivals(
     given: Arrivals | None, tasks: Iterable[TracePodBatch], end: float, rng: SeededRandom
 ) -> Iterator[TracePodBatch]:
-    """Yields the arrivals before ``end`` in time order. ``tasks`` are the rows of the workload's trace, if it
-    has one.
+    """Yields the times before ``end`` at which a workload's pods are submitted, in order. ``tasks`` holds the
+    rows of the workload's trace file, if it has one.
     """
     if given is None:
         yield SINGLE_ARRIVAL_AT_START

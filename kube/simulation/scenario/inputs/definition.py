@@ -140,11 +140,13 @@ class WorkloadCpuLoad(Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     workload: str
     cpu: str | float
-    """A quantity, or the path of a CSV file with a time series."""
+    """The CPU usage, as a Kubernetes quantity or as the path of a CSV file with a time series."""
 
 
 class ScenarioExpectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
-    """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every workload."""
+    """Limits that a scenario's result must meet. The limits on readiness, downtime and recovery apply to
+    ``workload``, or to every workload if it is omitted.
+    """
 
     workload: str = ""
     min_ready: ReadyThreshold | None = None

@@ -60,9 +60,11 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     """Maps each step's index to the object that it scales or deletes."""
     loads: Mapping[str, TimeSeries] = {}
     expected: tuple[str, ...] = ()
-    """The target of each expectation: an object reference, the name of a scenario workload, or "" for all workloads."""
+    """What each of the scenario's expectations applies to: an object reference, a workload's name, or "" for
+    all workloads.
+    """
     scheduler: Path | Mapping[str, Any] | None = None
-    """A valid KubeSchedulerConfiguration."""
+    """The validated KubeSchedulerConfiguration, or the path of its file."""
     profiles: tuple[str, ...] = (DEFAULT_SCHEDULER_NAME,)
     has_extenders: bool = False
     warnings: tuple[str, ...] = ()
@@ -399,7 +401,7 @@ def _load_scheduler_config(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _read_referenced_file(loaded: LoadedScenario, file: Path, steps: config_files.Path) -> bytes:
-    """Reads a file that the scenario field at ``steps`` refers to."""
+    """Reads a file that the scenario refers to. ``steps`` is the path of the referring field, for error messages."""
     try:
         return file.read_bytes()
     except OSError as error:

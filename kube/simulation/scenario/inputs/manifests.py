@@ -1,4 +1,6 @@
-"""Builds a workload's objects from its manifests, with names and resource requests for each arrival. Does no I/O."""
+"""Builds the objects for each copy of a workload that a scenario creates, by setting names and resource
+requests in the workload's manifests. Does no I/O.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from math import isinf
@@ -41,7 +43,9 @@ def prepare_workload_objects(objects: Sequence[Any], workload: str) -> tuple[Any
 def instantiate_workload_copy(
     objects: Sequence[Any], number: int, task: TracePodBatch, table: ResourceTable
 ) -> tuple[Any, ...]:
-    """Returns the copies of the objects to create for arrival ``number``."""
+    """Returns one copy of a workload's objects, with ``number`` appended to their names. Their pods get the
+    duration, priority and requests that ``task`` sets.
+    """
 
     def apply_trace_task_to_pod(pod: Any) -> Any:
         return _apply_trace_task_to_pod(pod, task)

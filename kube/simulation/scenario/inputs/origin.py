@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
-"""Identifies the cluster import's note about disabled autoscalers. The note is hidden, because a scenario
-enables them again.
+"""The start of the note that says that autoscalers were disabled when a cluster dump was imported. Scenarios
+hide this note, because they enable the autoscalers again.
 """
 
 

@@ -31,8 +31,8 @@ _SCIENTIFIC_NOTATION_PATTERN: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[
 
 
 class CsvColumnSpec(Struct, frozen=True):
-    """A known CSV column. ``names`` are its accepted headers. ``units`` maps a unit in the header to the
-    suffix for the column's values.
+    """A known CSV column. ``names`` are its accepted headers. ``units`` maps a unit in the header, such as
+    ``gib``, to the suffix that is appended to the column's values, such as ``Gi``.
     """
 
     names: tuple[str, ...]
@@ -126,8 +126,8 @@ class CsvTable:
 
 
 def _match_column(cell: str, columns: Mapping[str, CsvColumnSpec]) -> tuple[str, str]:
-    """Returns the ``columns`` key and the unit for a header cell. Names with a slash (extended resources) are
-    returned unchanged.
+    """Returns (column name, unit) for a header cell of a CSV file. A header with a slash names an extended
+    resource and is used as the column name.
     """
     written = " ".join(cell.casefold().replace("_", " ").replace("-", " ").split())
     if "/" in written:

@@ -67,7 +67,7 @@ _MIN_MEMORY_BYTES: Final = 1 << 20
 
 class WorkloadTrace(Struct, frozen=True):
     tasks: tuple[TracePodBatch, ...]
-    """Sorted by time."""
+    """The batches of pods in the trace, sorted by time."""
     warnings: tuple[str, ...]
     """Warnings about input that was ignored or guessed."""
 
@@ -78,7 +78,9 @@ def read(data: bytes, source: str) -> WorkloadTrace:
 
 
 def parse_cpu_usage_series(data: bytes, source: str) -> WorkloadTrace:
-    """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises ConfigFileError."""
+    """Parses a CSV time series of CPU usage into a trace. Each row's value becomes a ``cpu`` request. Raises
+    ConfigFileError.
+    """
     columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
     return _parse_table(CsvTable(data, source, columns, "time"), required="cpu")
 
@@ -106,10 +108,10 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Returns "d" if the times look like spreadsheet dates (days since 1900), or "" for seconds.
+    """Returns "d" if the trace's times look like spreadsheet dates (days since 1900), or "" for seconds.
 
-    Only times that all lie in ``_SERIAL_DAYS`` are ambiguous. They count as dates if their decimals look like
-    times of day, and they always cause a warning.
+    If all times lie in the range ``_SERIAL_DAYS``, they could be either, so a warning is recorded. They are
+    then read as dates if their fractional parts look like times of day.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

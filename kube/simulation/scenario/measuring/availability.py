@@ -50,7 +50,7 @@ class AvailabilityGapRecord(Struct, kw_only=True):
     """``ready`` and ``desired`` are the replica counts from the moment when their ratio was lowest."""
     downtime: float = 0.0
     has_lost: bool = False
-    """Whether a ready replica was lost, as opposed to new replicas not being ready yet."""
+    """Whether a ready replica was lost. False if the shortage is only due to new replicas that are not ready yet."""
     causes: dict[str, str] = {}
     """Maps each reason reported by ``kube why`` to its message."""
 
@@ -66,7 +66,9 @@ class AvailabilityGapRecord(Struct, kw_only=True):
 
 
 class WorkloadAvailabilityStats:
-    """Availability statistics for one workload. The totals don't include a gap that is still open."""
+    """Availability statistics for one workload. A period with too few ready replicas is added to the totals
+    only when it ends.
+    """
 
     def __init__(self, obj: Any, length: float) -> None:
         template = obj if isinstance(obj, Pod) else obj.spec.template
@@ -80,7 +82,7 @@ class WorkloadAvailabilityStats:
         """The pods that are not ready, keyed by UID."""
         self.gap: AvailabilityGapRecord | None = None
         self.gaps: list[AvailabilityGapRecord] = []
-        """The worst gaps so far."""
+        """The worst intervals so far in which fewer replicas were ready than desired."""
         self.gap_count = 0
         self.fewest: int | None = None
         self.lowest = 1.0
@@ -92,7 +94,8 @@ class WorkloadAvailabilityStats:
         if gap is not None:
             if not self.ready:
                 gap.downtime += now - self._since
-            if now - gap.begin >= MIN_UNREADY_SECONDS:  # shorter gaps only mean that new pods are starting
+            # a briefer shortage of replicas only means that new pods are starting
+            if now - gap.begin >= MIN_UNREADY_SECONDS:
                 self._update_lowest_ready_ratio(gap)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
@@ -107,14 +110,14 @@ class WorkloadAvailabilityStats:
             self.gap, gap.end = None, now
             if (
                 now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # in a gap this short, the earlier desired count may have been stale (as for DaemonSets)
+            ):  # in so brief a shortage, the old desired count may just have been outdated (as happens for DaemonSets)
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
 
     def finish(self, now: float) -> None:
-        """Ends the measurement. If replicas are still missing, this is recorded as a gap, even if they are
-        just starting normally.
+        """Ends the measurement. Any replicas that are still not ready count as an availability gap, even if
+        they are only starting up.
         """
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
@@ -152,15 +155,15 @@ class AvailabilityTracker:
     """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
-        """``length`` is the length of a time series period in seconds. ``tasks`` names the scenario workloads
-        whose bare pods are short-lived.
+        """``length`` is the seconds per data point of a time series. ``tasks`` names the scenario's workloads
+        that run as short-lived pods without a controller.
         """
         self.workloads: dict[str, WorkloadAvailabilityStats] = {}
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
-        """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
+        """The workloads that lack ready replicas, and whose pods have changed since the cause was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The replicas lost during each ongoing operation, such as a node drain. Callers add and remove the
-        entries. Each loss is recorded in every entry.
+        """Maps each ongoing operation, such as a node drain, to the replicas lost since it began, whatever
+        the cause. Callers add and remove the entries.
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
@@ -269,8 +272,8 @@ class AvailabilityTracker:
             self.unexplained[replicas] = None
 
     def _record_ready_replica_loss(self, now: float, replicas: WorkloadAvailabilityStats, pod: Pod) -> None:
-        """Records that a replica is no longer ready, with a provisional reason. The pod may be gone by the
-        time ``kube why`` runs a full diagnosis.
+        """Records that a replica is no longer ready, with a provisional reason. The reason is determined now,
+        because the pod may be gone before the full diagnosis runs.
         """
         gap = replicas.gap
         if gap is None:

@@ -63,7 +63,7 @@ class WorkloadPodStats:
         self.waits = DurationHistogram()
         """How long pods waited for a node."""
         self.waits_then: dict[int, DurationHistogram] = defaultdict(DurationHistogram)
-        """The scheduling wait times, grouped by the period in which each pod was created."""
+        """How long pods waited for a node, grouped by the time interval in which each pod was created."""
         self.disruptions: Counter[str] = Counter()
         """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
         self.unready = 0
@@ -109,7 +109,7 @@ class StatsCollector:
     def __init__(self, duration: float, workloads: Iterable[str] = ()) -> None:
         """``workloads`` determines the order of the workload records."""
         self.length = length = duration / PERIODS
-        """The length of a period in seconds."""
+        """The seconds that each data point of a time series covers."""
         self.stages = {each: TimeWeightedGauge(length) for each in PodStage}
         self.bound = PeriodCounter(length)
         self.turned_away = PeriodCounter(length)
@@ -120,13 +120,13 @@ class StatsCollector:
         self.requested: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         self.allocatable: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         """Each resource's total allocatable amount on the nodes that are ready and not cordoned.
-        ``requested`` covers the same nodes.
+        ``self.requested`` holds the amounts requested on those nodes.
         """
         self.waiting: dict[str, float] = {}
         """Maps each unscheduled pod's UID to its creation time."""
         self.unready: dict[str, float] = {}
-        """Maps each unready pod's UID to the time it became unready. Covers running pods and pods that can't
-        start because their node is lost.
+        """Maps each unready pod's UID to the time it became unready. It includes only pods that are running,
+        or that can't start because their node is lost.
         """
         self.has_begun = True
         """False while the initial list of pods is being processed."""
@@ -142,7 +142,7 @@ class StatsCollector:
             None if old is None else classify_pod_stage(old),
             None if new is None else classify_pod_stage(new),
         )
-        if old is None and not self.has_begun:  # the pod existed before the run, so don't count its history
+        if old is None and not self.has_begun:  # the pod predates the run, so don't count it as newly created
             old = pod
             self._update_node_requests(now, None, pod)
             if after is PodStage.WAITING:

@@ -29,9 +29,11 @@ _TRANSIENT_REASONS: Final = (
     "FailedGetScale",
     "NoControllers",
 )
-"""Warning reasons that are normal until a new workload and its pods exist."""
+"""The reasons of Warning events that are expected while a new workload and its pods don't exist yet."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""A normally transient warning is reported once it has occurred this many times. For an HPA, that takes two minutes."""
+"""A warning that is usually temporary is reported only after it has occurred this many times. An HPA takes
+two minutes to reach this count.
+"""
 
 
 class ScenarioMeasurements:
@@ -69,7 +71,9 @@ class ScenarioMeasurements:
             self.tracker.record_node_failure(now, new.metadata.name, None)
 
     def on_event_change(self, _now: float, _old: Event | None, new: Event | None) -> None:
-        """Records a warning Event. Events that came with a cluster dump are ignored."""
+        """Records a warning Event. Events that existed before the simulation began, such as those in a
+        cluster dump, are ignored.
+        """
         if new is None or new.type != "Warning" or not self.collector.has_begun:
             return
         about = new.involved_object

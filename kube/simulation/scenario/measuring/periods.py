@@ -18,14 +18,14 @@ class TimeWeightedGauge:
     __slots__ = ("_areas", "_length", "_since", "highest", "value")
 
     def __init__(self, length: float, value: float = 0.0) -> None:
-        """``length`` is the length of a period in seconds."""
+        """``length`` is the duration in seconds of each period for which a mean is recorded."""
         self.value = self.highest = value
         self._length = length
         self._since = 0.0
         self._areas = array("d", bytes(8 * PERIODS))
 
     def add(self, now: float, change: float) -> None:
-        """``now`` is in seconds since the start of the run."""
+        """Adds ``change`` to the gauge. ``now`` is in seconds since the simulation started."""
         self.set(now, self.value + change)
 
     def set(self, now: float, value: float) -> None:
@@ -59,7 +59,7 @@ class TimeWeightedGauge:
 
 
 class PeriodCounter:
-    """Counts the occurrences of an event in each period."""
+    """Counts how often something happens in each time interval of a simulation run."""
 
     __slots__ = ("_length", "counts", "total")
 

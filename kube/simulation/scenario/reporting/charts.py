@@ -76,7 +76,7 @@ def compute_numeric_axis_ticks(end: float, most: int) -> list[float]:
 
 def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") -> str:
     """Draws a stacked area chart with the first series at the bottom. ``palette`` is the prefix of the CSS
-    color classes. Pass ``l`` for a palette without warning colors.
+    color classes: the default "c" includes warning colors, and "l" does not.
     """
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
@@ -126,8 +126,8 @@ def _draw_legend(entries: Sequence[tuple[str, str]]) -> str:
 def _build_step_function_svg_path(
     values: Sequence[float], scale: ChartScale, *, backwards: bool = False
 ) -> str:
-    """Returns SVG path data for a step function that is constant within each period. The caller must prepend
-    the initial command.
+    """Returns SVG path data that draws each value as a horizontal line across its time period. The data
+    starts with coordinates, so the caller must prepend the SVG command ``M`` or ``L``.
     """
     ends = [scale.x_coordinate(min(scale.seconds, scale.period * index)) for index in range(len(values) + 1)]
     steps = list(zip(ends, ends[1:], map(scale.y_coordinate, values), strict=False))
@@ -166,7 +166,7 @@ def _draw_time_axis(scale: ChartScale, height: int, width: int) -> str:
 
 
 def _draw_outages(scale: ChartScale, height: int, width: int) -> str:
-    """Draws markers for failures and steps, with labels where there is room."""
+    """Draws SVG markers for a scenario's injected failures and scripted actions, with labels where there is room."""
     drawn, free = [], 0.0
     for each in sorted(scale.outages, key=lambda outage: outage.begin):
         x, end = scale.x_coordinate(each.begin, width), scale.x_coordinate(each.end, width)

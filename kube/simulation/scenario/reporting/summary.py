@@ -39,7 +39,7 @@ def format_workload_table_row(each: WorkloadResult) -> tuple[str, ...]:
 class KeyFigure(NamedTuple):
     name: str
     value: float | None
-    """None if the figure does not apply to the run."""
+    """The statistic's value, or None if it does not apply to this simulation run."""
     write: Callable[[float], str]
 
     @property
@@ -124,8 +124,8 @@ def format_cost_summary(result: Result) -> str:
 
 
 def describe_non_availability_problems(result: Result) -> Iterator[str]:
-    """Yields notes on problems other than availability gaps: warnings, problems of other pods, and objects
-    that the API server rejected.
+    """Yields summary lines for the problems that are not already reported as a workload outage, such as
+    warnings, stuck pods and objects that the API server rejected.
     """
     reported = {each.workload or OTHER_WORKLOAD_NAME for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)

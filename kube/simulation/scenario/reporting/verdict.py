@@ -1,4 +1,6 @@
-"""Describes what users of the cluster would have noticed, in one sentence and then per workload. Does no I/O."""
+"""Summarizes a simulation's effect on the cluster's users: one sentence overall, then details for each
+workload. Does no I/O.
+"""
 
 import re
 from collections import Counter
@@ -95,8 +97,7 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # Treat the resource as fully used if it has no data, which happens when no pod requesting it was ever
-        # scheduled.
+        # A resource has no data if no pod that requests it was ever scheduled. Treat it as fully used.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
@@ -120,8 +121,8 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (display name, availability) pairs, worst first. If a scenario workload has just one object,
-    the workload's name is displayed.
+    """Returns (display name, availability) pairs, worst first. The display name is the workload's name in the
+    scenario if that workload has just one object, and the object's name otherwise.
     """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
