@@ -29,7 +29,6 @@ from kube.apiserver.registry.services.ip_addresses import (
     service_owns_address,
 )
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
-from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
 from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, StorageWatch, StoredEvent, WatchOptions
@@ -109,7 +108,7 @@ class IPAddressRepairController:
 
     async def start_or_retry_in_background(self) -> None:
         """Like ``start``, but retries in the background instead of raising if stored objects cannot be read."""
-        if isinstance(self._ips, LegacyIPAllocator):  # the legacy allocator uses no IPAddress objects
+        if not self._ips.uses_ip_address_objects:
             return
         try:
             await self.start()

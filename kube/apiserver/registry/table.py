@@ -55,7 +55,6 @@ from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter, make_field_getter
 from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceIPAndPortRanges
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
-from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator
 from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
@@ -246,6 +245,8 @@ def install_all_resources(
                 services = _create_storage(resource, make_storage)
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
                 if "MultiCIDRServiceAllocator" not in features:
+                    from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator  # noqa: PLC0415  # lazy import: the gate is rarely off
+
                     ips = LegacyIPAllocator(service_range, addresses, cidrs.storage, services)
                 ranges = ServiceIPAndPortRanges(service_range, *tuning.service_node_port_range)
                 allocator = ServiceAllocator(ranges, ips, services)

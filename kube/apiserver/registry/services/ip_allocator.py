@@ -46,6 +46,8 @@ class IPAllocator:
     - ``prepare``: a callback that waits until every existing Service has its IPAddress objects.
     """
 
+    uses_ip_address_objects = True
+
     def __init__(
         self, default: str, addresses: Store, ranges: Storage, prepare: Callable[[], Awaitable[None]] | None
     ) -> None:

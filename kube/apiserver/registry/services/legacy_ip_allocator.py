@@ -19,6 +19,8 @@ class LegacyIPAllocator(IPAllocator):
     Two API servers can allocate the same IP if they do so within milliseconds of each other.
     """
 
+    uses_ip_address_objects = False
+
     def __init__(self, default: str, addresses: Store, ranges: Storage, services: Storage) -> None:
         super().__init__(default, addresses, ranges, None)
         self._services = services
