@@ -55,8 +55,9 @@ Message = str | Synced | AddAfter | _RequeueDelayExpired
 """A message to a controller actor. A plain string is a key to reconcile immediately."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
-"""A function that registers a controller's event handlers, and returns the names of the informers that must
-sync before reconciling begins. It is called again whenever the actor restarts.
+"""A function that registers a controller's event handlers each time its actor starts.
+
+It returns the names of the informers that must sync before the first reconcile.
 """
 
 

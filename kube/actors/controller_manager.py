@@ -125,12 +125,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         """``resources`` lists the served resources, by default the built-in ones. If ``watch_crds`` is false,
         ``resources`` must also list the custom resources.
 
-        Some controllers start only when they are first needed, and ``activated`` records which of them have
-        started. Pass the same set after a restart, so that they start immediately and clean up after objects
-        deleted during the restart.
+        After a restart, pass the same ``activated`` set again.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
+        """The on-demand controllers that have been started."""
         self._transport = transport
         self._resources = resources
         for name, initializer in initializers.items():
@@ -183,6 +182,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         self._start_controllers()
 
     def _start_controllers(self) -> None:
+        # A controller that ran before a restart starts at once, to clean up after objects deleted meanwhile.
         later = [name for name in self._names if name in ACTIVATION and name not in self._activated]
         for name in self._names:
             if name not in later:
@@ -296,8 +296,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
-            # After a restart, requeue the keys that were waiting for the cache to catch up. The informers
-            # would not requeue the key of an object that has been deleted.
+            # Requeue the keys that were waiting for the cache when the actor restarted. If such a key's
+            # object was deleted, no informer would requeue it.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),

@@ -41,9 +41,7 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """Names the subset of controllers that this process runs, or is "" if it runs all of them. Each subset
-    has its own Lease. A subset pauses while any other process is running all controllers.
-    """
+    """A name for the subset of controllers that this process runs, or "" if it runs all."""
 
 
 def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> str:
@@ -94,11 +92,13 @@ class LeaderElectedRunner(Actor[None]):
             get_underlying_clock(context.clock)
         )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
-        # With a real clock, measure Lease expiry with ``stopwatch``, which reads the time directly. The event
-        # loop's cached time can be stale after the process was suspended.
+        # The event loop's cached time can be stale after the process was suspended. ``stopwatch`` is never
+        # stale, so use it for Lease expiry on a real clock.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
+        # Each subset of controllers has its own Lease.
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))
+        # A subset pauses while another process runs all controllers.
         self._full_lease = whole if lease == f"{whole}-{candidacy.part}" else ""
         self._subset_lease_prefix = f"{whole}-" if lease == whole else ""
         self._observer = LeaseObserver(

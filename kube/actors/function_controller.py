@@ -151,9 +151,8 @@ class Controller:
 
 
 def _create_actor_system(client: Client) -> ActorSystem:
-    """Creates an actor system for deterministic simulated runs. It has a fixed seed, and measures durations
-    with the event loop's existing time source.
-    """
+    """Creates an actor system for deterministic simulated runs."""
+    # A new system replaces the event loop's stopwatch, so pass the current one.
     return ActorSystem(
         clock=client.clock, chance=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch
     )

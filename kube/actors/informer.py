@@ -45,14 +45,13 @@ Handler = Callable[[T | None, T | None], Sequence[Tell]]
 """Maps a change (old, new) to the messages to send. It must be fast and have no side effects."""
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""A function that maps an object change (old, new) to the work queue keys for one actor. For no keys, it
-should return an empty tuple or list, which is faster to check than an empty iterator.
+"""A function that returns the work queue keys for an object change (old, new).
+
+For no keys, return ``()`` or ``[]``. An empty iterator is slower to check.
 """
 
 Missed = Callable[[T | None, T | None], str]
-"""A function that returns a fallback work queue key for an object change (old, new). It is called if the
-``Keys`` function raised an exception.
-"""
+"""A function that returns the key to enqueue for a change (old, new) if the ``Keys`` function raises."""
 
 
 class WatchStream(ListWatch[T]):

@@ -11,17 +11,15 @@ from kube.client.typed import TypedClient
 
 
 class ObjectChanged(msgspec.Struct, frozen=True):
-    """An actor message that reports a change to an API object. A message with neither ``old`` nor ``new``
-    marks the end of the initial list.
-
-    ``to`` is the actor instance that subscribed, so that a restarted actor can ignore messages meant for its
-    predecessor.
-    """
+    """An actor message that reports a change to an API object."""
 
     to: Actor[Any]
+    """The actor instance that subscribed. After a restart, the new instance ignores the old one's messages.
+    """
     kind: type[Any]
     old: Any
     new: Any
+    """If ``old`` and ``new`` are both None, the initial list is complete."""
 
 
 def start_informer_for_actor(

@@ -20,7 +20,7 @@ NAME: Final = "volume-reclaimer"
 
 
 class VolumeReclaimer(Actor[Any]):
-    # limits the PersistentVolume events that queue up while a volume's data is deleted
+    # PersistentVolume events wait here while a volume's data is being deleted.
     mailbox = MailboxSpec(capacity=64)
 
     def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:

@@ -42,7 +42,8 @@ def _collect_changed_field_paths(
             continue
         form = before.__class__
         if not before or not after or after.__class__ is not form or node is None:
-            return False  # the field may have been added or removed, since an empty value can mean unset
+            # An empty value can mean unset, so the field may have been added or removed.
+            return False
         if is_whole or form in _SCALARS:
             found.append((*path, element))
         elif form.__class__ is _STRUCT_METACLASS:

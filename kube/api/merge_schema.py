@@ -103,9 +103,7 @@ def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) ->
 
 
 def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
-    """Returns (name, default) for each field that identifies the items of a list. If a field declares no
-    default and is a scalar without ``omitempty``, the default is its Go zero value.
-    """
+    """Returns (name, default) for each field that identifies the items of a list."""
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _list_map_key_default(declared[name])) for name in field.list_keys)
 
@@ -113,4 +111,5 @@ def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
 def _list_map_key_default(field: Field) -> Any:
     if field.default:
         return msgspec.json.decode(field.default)
+    # A scalar without ``omitempty`` defaults to its Go zero value.
     return _GO_ZERO_VALUES.get(field.type.name) if field.presence == "scalar-always" else None

@@ -93,7 +93,7 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""Maps an upstream Go package to the package that it imports as ``v1``. In all other packages, ``v1`` is core/v1."""
+"""What the Go import name ``v1`` refers to in each upstream package. The default is core/v1."""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",

@@ -56,15 +56,13 @@ def identity_converter(value: Any) -> Any:
 
 
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
-    """Checks an argument's type and returns the value to use. Raises TypeError.
-
-    If the value is None, 0 or "" and has the wrong type, a falsy default of the parameter is used instead.
-    """
+    """Checks an argument's type and returns the value to use. Raises TypeError."""
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
     why = _type_error_message(name, value, parameter.annotation)
     if not why:
         return value
+    # For example, accept None for a bool parameter that defaults to False.
     if value in (None, 0, "") and not default:
         return default
     if name in conversions:
@@ -98,9 +96,7 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
-    """Maps each parameter name to its annotated types. An argument of exactly such a type skips the slower
-    full check.
-    """
+    """The annotated types of each parameter."""
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
@@ -113,6 +109,7 @@ def _wrap_with_type_checks(
     def wrapper(*arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
         for index, name in places:
+            # An argument of exactly an annotated type skips the slow check.
             if index < len(arguments) and type(arguments[index]) not in usual[name]:
                 value = coerce_argument(owner, parameters[name], arguments[index], conversions)
                 arguments = (*arguments[:index], value, *arguments[index + 1 :])
@@ -165,8 +162,7 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    # A string is not accepted as a list, because it would be split into characters. A string of at most one
-    # character, such as "*", is harmless.
+    # Reject "abc" as a list, because it would be read as ["a", "b", "c"]. "*" and "" are harmless.
     if kind in _LIST_LIKE_TYPES:
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))

@@ -190,8 +190,7 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
 def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
     """Decodes a file's bytes to a string, or raises ConfigFileError.
 
-    Passing a ``warnings`` list enables a fallback to Windows-1252, meant for CSV files. Using the fallback
-    adds a warning.
+    For a CSV file, pass ``warnings``. A file that is not UTF-8 is then read as Windows-1252, with a warning.
     """
     try:
         if warnings is None:

@@ -178,8 +178,10 @@ def _build_constant_evaluator(value: JsonTree) -> Step:
 
 
 def _make_error_raising_step(what: str) -> Step:
-    """Returns a JSONPath step that always fails, for an unknown identifier or operator. As in Kubernetes,
-    such a path parses, and its printer column stays empty.
+    """Returns a JSONPath step that always fails.
+
+    As in Kubernetes, an unknown identifier or operator is not a parse error. The printer column just stays
+    empty.
     """
 
     def raise_unrecognized(_: list[JsonTree]) -> list[JsonTree]:

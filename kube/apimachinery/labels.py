@@ -155,8 +155,8 @@ class Selector:
             for term in self.requirements
             if term.operator in _ONE_OF and len(term.values) == 1
         )
-        # Store the `!=`, `notin` and `!key` requirements in sets. Looking up an object's few labels in them
-        # is faster than testing every requirement.
+        # An object has few labels. Looking them up in a set is faster than testing each `!=`, `notin` and
+        # `!key` requirement.
         self._unequal = frozenset(
             (term.key, value)
             for term in self.requirements

@@ -54,8 +54,7 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""Maps each binary suffix to a number of digits. A quantity with more digits is always printed in canonical
-form, not as the user wrote it.
+"""For each binary suffix, the most digits that a quantity can have and still be printed as the user wrote it.
 """
 
 

@@ -27,15 +27,11 @@ _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
 whatever limit it gets.
 """
 _MAX_LENGTH: Final = 250_000
-"""The limit on a pattern's length plus its repeat counts, such as the 9 in `a{9}`. RE2 checks its own memory
-limit too late, after expanding repetitions.
-"""
+"""The limit on a pattern's length plus its repeat counts. For example, `a{9}` counts as 4 + 9."""
 _REPEAT_COUNT_RE: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED_GROUP_MESSAGE: Final = "missing closing )"
 _MAX_OPTIONAL_REPETITIONS: Final = 2_000
-"""A pattern with more optional repetitions than this is rewritten, because RE2 would take quadratic time to
-compile it. `?` counts as 1 repetition, and `{0,9}` as 9.
-"""
+"""The most optional repetitions that RE2 is given unchanged. `?` counts as 1, and `{0,9}` as 9."""
 _OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _GO_ERROR_MESSAGES: Final[Mapping[str, str]] = {
@@ -129,17 +125,14 @@ def _compile_char_class(pattern: str) -> Any:
 
 
 def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
-    """Raises RegexpError if the pattern has invalid syntax.
-
-    To skip RE2's expensive compilation, the pattern is given an extra opening parenthesis. RE2 then parses
-    the whole pattern, but fails before compiling it.
-    """
+    """Raises RegexpError if the pattern has invalid syntax."""
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
     for pattern in chain(
         [rest], (translate_unicode_classes_to_re2(*key, _compile_char_class) for key in classes)
     ):
         try:
+            # The unclosed "(" makes RE2 parse the whole pattern, but fail before the expensive compilation.
             _compile_re2_program(f"(?:{pattern}")
         except RegexpError as error:
             if error.problem != _UNCLOSED_GROUP_MESSAGE:
@@ -172,6 +165,7 @@ def _compile(text: str) -> Regexp:
         charge_loop_work_budget(30 * len(text))
         pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize_pattern(text))
     try:
+        # RE2 checks its own memory limit too late, after expanding repetitions.
         if len(text) + sum(map(int, _REPEAT_COUNT_RE.findall(text))) <= _MAX_LENGTH:
             with suppress(PatternTooLargeError):
                 return _compile_with_re2(pattern)
@@ -190,6 +184,7 @@ def _compile_with_re2(text: str) -> Regexp:
         pattern, alphabet = reduce_pattern_alphabet(pattern, _compile_re2_program)
     if sum(int(count or 1) for count in _OPTIONAL_REPETITION_RE.findall(text)) > _MAX_OPTIONAL_REPETITIONS:
         charge_loop_work_budget(LOOP_BUDGET)
+        # RE2 would take quadratic time to compile the original.
         pattern = _separate_adjacent_repetitions(pattern)
     return Regexp(_compile_re2_program(pattern), alphabet)
 

@@ -17,8 +17,8 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-r"""The maximum number of distinct character classes and non-ASCII characters in a regex that uses a Unicode
-class such as ``\pL``. Each one requires a scan of all code points.
+r"""The most distinct character classes and non-ASCII characters in a regex with a Unicode class such as
+``\pL``.
 """
 _MAX_REWRITTEN_PATTERN_LENGTH: Final = 2 << 20
 
@@ -39,10 +39,9 @@ _TOKEN: Final = re.compile(
 _UNICODE_CLASS_OR_ESCAPE_RE: Final = re.compile(rf"(?P<named>{_UNICODE_CLASS_PATTERN})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Finds regex tokens that can tell non-ASCII characters apart, such as a Unicode class. Case-insensitive
-matching is handled separately, with ``_FOLD_TO_ASCII``.
-"""
+r"""Finds tokens that can tell non-ASCII characters apart, such as ``é`` or ``\pL``."""
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
+"""The non-ASCII characters that match ``s`` and ``k`` when case is ignored."""
 
 _ALIASES: Final = dict(
     pair.split("=")
@@ -96,9 +95,8 @@ class UnicodeClassPartition:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
     def format_character_class(self, bounds: _Bounds) -> str:
-        """Returns a regex character class for the code point ranges ``bounds``. To keep it small, the class
-        lists only one character from each group that the pattern treats alike.
-        """
+        """Returns a regex character class for the code point ranges ``bounds``."""
+        # To keep the class small, list only the first character of each group.
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
@@ -133,6 +131,7 @@ def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str,
         for key in tokenize_pattern(pattern)
         if _UNICODE_SENSITIVE_TOKEN.search(key[0]) and key[0][0] != "("
     )
+    # Each class needs a scan of all code points.
     if len(counts) > MAX_CLASSES:
         raise PatternTooLargeError
     classes = {

@@ -28,9 +28,7 @@ class _RepetitionInstruction(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The number of values that this loop's iteration counter can take. The counters of nested loops are
-        packed into one mixed-radix integer.
-        """
+        """The number of values that this loop's iteration counter can take."""
         return max(self.least, self.most, 1) + 1
 
 
@@ -153,6 +151,7 @@ def _possible_next_instructions(program: Program, here: int, counters: int) -> l
         return [(1, counters * loop.radix)]
     if not isinstance(step, _RepetitionInstruction):
         return [(by, counters) for by in ((step,) if isinstance(step, int) else step)]
+    # The counters of nested loops are packed into one integer, like digits.
     outer, count = divmod(counters, step.radix)
     again = [(1, counters + (count < step.radix - 1))] * (count != step.most)
     leave = [(step.end, outer)] * (count >= step.least)

@@ -73,14 +73,11 @@ def enc_hook(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} has no JSON form")
 
 
+# Without the lock, a thread could segfault on type information that msgspec is still building.
 _DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
     partial(msgspec.json.Decoder, dec_hook=dec_hook)
 )
-"""Maps each type to its decoder, which is created on first use.
-
-Decoders are created under a lock. Otherwise, another thread could read type information that msgspec is still
-building, and segfault.
-"""
+"""Maps each type to its decoder, which is created on first use."""
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
 encode: Final = _ENCODER.encode
@@ -93,8 +90,8 @@ encode_into: Final = _ENCODER.encode_into
 def ensure_decoder(kind: type[T]) -> type[T]:
     """Creates the type's msgspec decoder under a lock, and returns the type.
 
-    msgspec's own decoder creation is not thread-safe. Call this first for any type that threads share, which
-    includes every type that contains API types.
+    msgspec creates decoders without a lock. So write ``msgspec.convert(tree, ensure_decoder(kind))`` if
+    threads share the type, or if it contains API types.
     """
     _DECODERS[kind]
     return kind

@@ -201,12 +201,7 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescape_host(text: str, in_zone: bool = False) -> str:
-    """Decodes the percent escapes in a URL's host. Raises UrlError if an ASCII character other than `%` is
-    escaped.
-
-    Set ``in_zone`` for the zone of an IPv6 address, where spaces and valid host characters may be escaped
-    too.
-    """
+    """Decodes the percent escapes in a URL's host, or in an IPv6 zone if ``in_zone``. Raises UrlError."""
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]
         if found[0] != "%":
@@ -221,6 +216,7 @@ def _is_escape_allowed_in_host(escape: str, in_zone: bool) -> bool:
     char = chr(int(escape[1:], 16))
     if escape == "%25":
         return True
+    # Other than `%`, a host may escape only non-ASCII bytes. A zone may escape spaces and host characters.
     return char == " " or not _HOST.match(char) if in_zone else char >= "\x80"
 
 

@@ -20,13 +20,9 @@ from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClo
 from kube.base.offload import has_pending_thread_calls
 
 IDLE_ITERATIONS: Final = 12
-"""The cluster counts as idle after this many event loop iterations without an API request from a component.
-The clock then jumps ahead. If work is still running, it just appears to take longer, as on a slow machine.
-"""
+"""Between two clock jumps, wait until this many event loop iterations pass without an API request."""
 FINAL_IDLE_ITERATIONS: Final = 200
-"""Before and after the clock is advanced, all pending work must finish. The cluster then counts as idle only
-after this many event loop iterations without an API request.
-"""
+"""The longer wait before the first jump and after the last, when all pending work must finish."""
 _POLL_SECONDS: Final = 0.001
 _ROUNDING_MARGIN_SECONDS: Final = 1e-6
 """Each clock jump goes this many seconds past the timer's deadline, so that rounding errors can't keep the
@@ -55,13 +51,11 @@ def require_clock_jump_support(
 async def advance_clock(
     clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``. The ``guard`` callback returns the clock that drives the cluster's
-    timers, and raises RuntimeError if the cluster is not running.
-    """
+    """Implements ``Cluster.advance``."""
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # the cluster's state is wrong, not an argument's type
-    guard()
+    guard()  # raises RuntimeError if the cluster is not running
     if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
         await clock.sleep(seconds)
     else:
@@ -70,12 +64,13 @@ async def advance_clock(
                 # Before advancing the clock, let the cluster process recent writes. They may set timers that
                 # must fire during the advance.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # Measure time on the clock that timers use, which does not count stalls of the event loop.
+                # ``guard()`` returns the timers' clock, which does not count event loop stalls.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS
                     guard().record_jump(step)
                     clock.ahead += step
+                    # Work that outlasts this short wait just appears slower, as on a slow machine.
                     await activity.wait_until_idle(IDLE_ITERATIONS)
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
     return datetime.fromtimestamp(clock.now(), UTC)

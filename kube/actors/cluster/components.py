@@ -36,12 +36,7 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 
 
 class ClusterComponents:
-    """Starts and stops the scheduler and the controller manager.
-
-    - ``machines`` runs simulated kubelets for Node objects that users create.
-    - ``candidacy`` configures leader election. None disables it.
-    - ``scheduler`` configures the scheduler. None means the defaults.
-    """
+    """Starts and stops the scheduler and the controller manager."""
 
     def __init__(
         self,
@@ -57,12 +52,15 @@ class ClusterComponents:
     ) -> None:
         self.detector = MutationDetector() if config.detect_mutations else None
         self._candidacy = candidacy
+        """The leader election settings, or None for no election."""
         self._scheduler_configuration = scheduler
+        """None means the default configuration."""
         self._config = config
         self._controllers = controllers
         self._api = api
         self._transport = transport
         self._machines = machines
+        """Runs simulated kubelets for the Nodes that users create."""
         self._cloud = cloud
         self._activated: set[str] = set()
         self._running: dict[str, Ref[Any]] = {}

@@ -145,11 +145,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     node_monitor_grace_period: float = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
-    """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``.
-
-    The delay keeps ``kubectl delete -f`` from failing with NotFound when it deletes a namespace and then its
-    objects.
-    """
+    """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``."""
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
     or else 1.37.
@@ -443,6 +439,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def get_namespace_deletion_delay(self) -> float:
         if self.namespace_deletion_delay is not None:
             return self.namespace_deletion_delay
+        # ``kubectl delete -f`` may delete a namespace and then its objects. With no delay, it gets NotFound.
         return 0.0 if self.listen is None else 5.0
 
     def stable_control_plane_id(self) -> str:
@@ -540,15 +537,13 @@ def _is_address(given: object) -> bool:
 
 
 def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
-    """Returns the default configuration of ``node-<number>``.
-
-    The node's Lease lasts 80% of ``grace_period``, as with upstream's defaults, but at most 40 s.
-    """
+    """Returns the default configuration of ``node-<number>``."""
     high, low = divmod(number + 10, 250)
     return KubeletConfig(
         node_name=f"{NODE_PREFIX}{number}",
         node_ip=f"10.0.{high}.{low + 1}",
         runtime=runtime,
+        # Upstream's defaults have the same ratio: a 40 s Lease for a 50 s grace period.
         node_lease_duration_seconds=max(1, min(40, int(grace_period * 0.8))),
         node_status_update_frequency=min(10.0, grace_period / 5),
         eviction_hard=EVICTION_ON_SHARED_DISKS,

@@ -94,9 +94,7 @@ class ClusterNodes:
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of each Node restored from a snapshot. They are used to select nodes for failure
-        injection, because the kubelet's configuration may not have all of them.
-        """
+        """The labels of each Node restored from a snapshot, by node name."""
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
@@ -194,14 +192,14 @@ class ClusterNodes:
         return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
 
     async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
-        """Prepares the nodes after a snapshot is restored, so that each kubelet finds its pods' containers
-        already running when it starts.
-        """
+        """Prepares the nodes after a snapshot is restored."""
         self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
         if self._config.script is not None and self._config.script.failures:
+            # Simulated failures select nodes by label, and the kubelet's configuration may lack some labels.
             self._labels = {
                 node.metadata.name: node.metadata.labels for node in await self._list_with_retry(Node)
             }
+        # Each kubelet will start with the containers of these pods already running.
         for pod in await self._list_with_retry(Pod):
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)

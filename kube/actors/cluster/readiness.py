@@ -51,8 +51,9 @@ async def _wait_for_caches(system: ActorSystem) -> None:
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes in ``late`` are Ready and have no not-ready taint. Meanwhile, updates ``late`` in
-    place to map each remaining node's name to the reason it is not ready.
+    """Waits until the nodes in ``late`` are Ready and have no not-ready taint.
+
+    ``late`` maps a node's name to why it is not ready, and is updated during the wait.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 

@@ -17,9 +17,7 @@ from kube.base.tasks import TaskOwner, wait_for_task
 STARTUP_TIMEOUT_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
-"""The seconds between checks for a blocked startup step. A step is blocked if the same API request is stuck
-(rejected, or waiting for a webhook) in two consecutive checks.
-"""
+"""The seconds between checks for a blocked startup step."""
 TIMEOUT_SECONDS: Final = 20.0
 """The total seconds to wait for slow startup steps. It is long enough for the leader election Lease of a
 crashed process to expire.
@@ -46,10 +44,10 @@ class StartupTaskRunner:
     def begin_startup_step(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
-        """Begins a startup step. The arguments are used to explain a delay:
-        - ``subject`` begins the warning, as in "<subject> not ready".
-        - ``concerns`` selects the API requests that the step depends on.
-        - ``state`` returns what the step is still waiting for.
+        """Begins a startup step. If the step is slow, a warning says "<subject> not ready".
+
+        The warning lists the failed API requests that ``concerns`` selects. If there are none, it shows
+        ``state()``.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 
@@ -90,6 +88,7 @@ class StartupTaskRunner:
 
     def _has_persistent_failure(self) -> bool:
         assert self._obstacles is not None
+        # A step is blocked if two checks in a row find the same request rejected or waiting for a webhook.
         before, self._seen = self._seen, set(self._obstacles.find_failed_requests(self._concerns))
         return not before.isdisjoint(self._seen)
 

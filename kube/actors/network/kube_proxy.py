@@ -46,12 +46,7 @@ class _RetrySync(msgspec.Struct, frozen=True):
 
 
 class KubeProxy(Actor[Any]):
-    """The kube-proxy of one node.
-
-    - ``make_proxier`` creates the proxier for an IP family.
-    - ``node_port_addresses`` is kube-proxy's ``--nodeport-addresses``.
-    - ``api``, if given, is the address to which this node forwards the ``kubernetes`` Service.
-    """
+    """The kube-proxy of one node."""
 
     mailbox = MailboxSpec(capacity=8192)
 
@@ -68,9 +63,12 @@ class KubeProxy(Actor[Any]):
         self._client = TypedClient(transport)
         self._node_name = node_name
         self._make_proxier = make_proxier
+        """Creates the proxier for an IP family."""
         self._health = health
         self._node_port_addresses = node_port_addresses
+        """kube-proxy's ``--nodeport-addresses``."""
         self._api = api
+        """If set, this node forwards the ``kubernetes`` Service to this address."""
         self._proxiers: dict[str, Proxier] = {}
         self._trackers = tuple(ChangeTracker(family, node_name) for family in (IPV4, IPV6))
         self._node: Node | None = None

@@ -79,12 +79,11 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodeNetworkAccess:
-    """Opens sockets inside the network that real (not simulated) nodes share. ``running()`` returns the
-    running nodes.
-    """
+    """Opens sockets inside the network of the real (not simulated) nodes."""
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
         self._running = running
+        """Returns the running nodes."""
 
     def running_node_ips(self) -> list[str]:
         return [node.node_ip for node in self._running()]

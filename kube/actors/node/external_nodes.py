@@ -1,5 +1,6 @@
-"""A ``SimulatedMachines`` implementation that starts no kubelets. The KWOK controller uses it when the
-controller manager runs as a separate process.
+"""A stub of ``SimulatedMachines`` that starts no kubelets.
+
+The KWOK controller uses this stub in a standalone controller manager.
 """
 
 from collections.abc import Callable, Iterable

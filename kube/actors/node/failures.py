@@ -118,12 +118,12 @@ class NodeFailureInjector:
 
 
 class _NodeFailureSchedule(NamedTuple):
-    """When a simulated failure occurs on one node. ``times`` yields the (begin, end) of each occurrence, in
-    seconds after the monotonic time ``start``.
-    """
+    """The times at which one simulated failure hits one node."""
 
     node: KubeletNode
     plan: NodeFailure
     start: float
+    """A monotonic time."""
     times: Iterator[tuple[float, float]]
+    """Yields each (begin, end), in seconds after ``start``."""
     chance: SeededRandom

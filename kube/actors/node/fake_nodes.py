@@ -144,8 +144,7 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Omit allocatable values that equal the capacity. They then default to the capacity, even if it changes
-    # later.
+    # An omitted allocatable value follows later changes of the capacity. So keep only the values that differ.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,

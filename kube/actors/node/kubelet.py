@@ -45,14 +45,14 @@ RETRY: Final = Backoff(1.0, 10.0)
 
 
 class Compare(Request[list[str]]):
-    """A consistency check that asks the kubelet to recompute its state from scratch and to list the
-    differences from its current state. ``pods`` defaults to the kubelet's cached pods.
+    """Asks the kubelet to recompute its state from scratch and to list any differences.
 
-    The request is safe at any time, because pods that are being changed are skipped.
+    Safe to send at any time: the check skips pods that are being changed.
     """
 
     def __init__(self, pods: Iterable[Pod] | None = None) -> None:
         self.pods = pods
+        """The expected pods, or None for the kubelet's cached pods."""
 
 
 class Kubelet(Actor[ListWatchResultMessage | Compare]):

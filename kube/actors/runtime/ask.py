@@ -45,8 +45,8 @@ class Reply(Generic[R]):
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """If an actor asked while it was handling a message, the ``Reply`` for that message, and otherwise
-        None. Deadlock detection follows this chain.
+        """The ``Reply`` that the asking actor still owes to its own caller, if any. Deadlock detection
+        follows these links.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None

@@ -74,9 +74,7 @@ class ActorCell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """The future that `start` awaits, or None. While it is pending, failures go to the caller of `start`
-        instead of the supervisor.
-        """
+        """The future that `start` is awaiting, if any."""
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
         self.info = ActorInfo(path, type(actor).__name__, self.mailbox.capacity)
@@ -177,6 +175,7 @@ class ActorCell:
             return
         self.stop_dispatching(ActorState.RESTARTING)
         self.failure = error
+        # A failure during `start` goes to the caller of `start`, not to the supervisor.
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(error)
             return
@@ -293,8 +292,7 @@ class Supervisor:
         self._owner = owner
         self.cells: dict[str, ActorCell] = {}
         self._recoveries: dict[ActorCell | None, asyncio.Task[None]] = {}
-        """Maps each failed child actor to the task that is restarting it. With the REST_FOR_ONE strategy, a
-        single task under the key None restarts all of them.
+        """The task that is restarting each failed child. With REST_FOR_ONE, all children share the key None.
         """
 
     def spawn(

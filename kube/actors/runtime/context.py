@@ -128,7 +128,8 @@ class Context(Generic[M]):
 
     def after(self, seconds: float, message: M) -> Timer:
         """Send `message` to this actor after `seconds` on the system's clock."""
-        if len(self._timers) >= self._prune_at:  # prune only occasionally, to avoid quadratic time
+        # Drop finished timers only when the list has doubled, to avoid quadratic time.
+        if len(self._timers) >= self._prune_at:
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
         timer = self.system.timers.call_later(seconds, self._cell.mailbox.force_put, message)

@@ -67,9 +67,6 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """``_limit`` equals the capacity, but is set to 0 while the mailbox is closed or has overflowed. This
-        way, ``put`` needs only one check to see whether it can queue a message.
-        """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()
         self.pop: Callable[[], Entry] = self.queue.popleft
@@ -85,6 +82,7 @@ class Mailbox:
     def put(self, message: Any) -> bool:
         """Implements `Ref.tell`."""
         queue = self.queue
+        # ``_limit`` is 0 in a closed or overflowed mailbox, so this one check covers those cases too.
         if len(queue) >= self._limit:
             return self._reject_undeliverable_message()
         queue.append((message, _current_cause(), None))

@@ -29,10 +29,6 @@ class ActorSystem:
     event loop.
 
     `spawn` and `start` create top-level actors. See `Context` for their arguments.
-
-    `stopwatch` returns a time in seconds, and is used to time message handlers. The default is the
-    performance counter, or `clock` if time is virtual. It also measures the event loop's time slices; if
-    several systems share a loop, the newest system's stopwatch does.
     """
 
     def __init__(
@@ -52,7 +48,9 @@ class ActorSystem:
         self.causes = causes if causes is not None else CauseFactory()
         require_non_async_function("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else get_time_function_for_metrics(self.clock)
+        """Times message handlers, in seconds. Defaults to ``perf_counter``, or to `clock` on virtual time."""
         self.loop_scheduler = get_checkpoint_scheduler()
+        # If several systems share an event loop, the newest one's stopwatch measures the loop's time slices.
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""

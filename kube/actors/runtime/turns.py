@@ -194,7 +194,7 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        # the task used up its time slice, but an async handler is still pending
+        # The task ran out of time before awaiting the next async handler. Continue in a new task.
         if self._waiting is not None:
             self._start_handler_task()
         elif task.cancelled() and self.running:

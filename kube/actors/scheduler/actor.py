@@ -51,9 +51,7 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 MIN_DECISION_MICROSECONDS: Final = 8
-"""The minimum time that one scheduling decision is assumed to take, when deciding whether the scheduler must
-yield to the event loop.
-"""
+"""The minimum CPU time charged to the scheduler's time slice for one scheduling decision."""
 EVENT_ACTIONS_BY_REASON: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -200,14 +198,13 @@ class SchedulerActor(Actor[Message]):
         return self.informers.lister(kind)
 
     def _watch_kind(self, kind: type[Any]) -> None:
-        """Starts an informer for a kind, and pauses scheduling until the informer has synced. The scheduler
-        is notified of changes only if the kind is Node or Pod, or if a plugin subscribes to it.
-        """
+        """Starts an informer for a kind, and pauses scheduling until the informer has synced."""
         informer = self.informers.informer(kind)
         self._kinds.add(kind)
         ref = self.context.self_ref
 
         def on_change(old: Any, new: Any) -> Sequence[Tell]:
+            # Forward all Node and Pod changes. Forward other kinds only if a plugin subscribes.
             is_heard = (
                 kind.__name__ in _ALWAYS_DELIVERED_KINDS or kind.__name__ in self.core.queue.hints.resources
             )

@@ -126,15 +126,14 @@ class SchedulerWriter:
     # Preemption
 
     async def preempt(self, failed: SchedulingFailureReport) -> None:
-        """Deletes the preemption victims concurrently, except for the last victim, which is deleted after the
-        others.
-        """
+        """Deletes the preemption victims."""
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
         for pod in failed.displaced:
             await self.nominate(pod, "")
         victims = [victim for victim in failed.victims if victim.metadata.deletion_timestamp is None]
         try:
+            # Delete all but the last victim concurrently. Then delete the last.
             evictions = (self._evict(victim, failed) for victim in victims[:-1])
             for result in await asyncio.gather(*evictions, return_exceptions=True):
                 if isinstance(result, BaseException):

@@ -77,9 +77,7 @@ def encode(contents: SnapshotContents) -> bytes:
 
 
 def _decompress(packed: bytes, name: str) -> bytearray:
-    """Decompresses a snapshot, after checking that the result fits in the store and in memory. The
-    compression ratio is not limited, because valid snapshots can be highly compressed.
-    """
+    """Decompresses a snapshot, after checking that the result fits in the store and in memory."""
     size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
         while chunk := file.read(_MAX_VALUE_BYTES):
@@ -88,6 +86,7 @@ def _decompress(packed: bytes, name: str) -> bytearray:
                     f"{name} is damaged: it has a value of more than {_MAX_VALUE_BYTES >> 20} MiB"
                 )
             size += len(chunk)
+            # Limit the size, not the compression ratio: valid snapshots can compress very well.
             if size > _MAX_BYTES:
                 raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
             if size * _MEMORY_FACTOR > _physical_memory_bytes():

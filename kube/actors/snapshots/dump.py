@@ -145,15 +145,14 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: DumpInventory) -> None:
-    """Registers the resources of the dump's CRDs. If a CRD has a conversion webhook, removes the webhook and
-    makes the preferred served version the storage version.
-    """
+    """Registers the resources of the dump's CRDs, and removes their conversion webhooks."""
     for found in inventory.list_by_kind(CustomResourceDefinition):
         crd, spec = found, found.spec
         if spec.conversion is not None and spec.conversion.strategy == "Webhook":
             served = [each.name for each in spec.versions if each.served] or [
                 each.name for each in spec.versions
             ]
+            # Without the webhook, store objects in the preferred served version.
             preferred = min(served, key=version_priority, default="")
             versions = tuple(replace(each, storage=each.name == preferred) for each in spec.versions)
             spec = replace(spec, conversion=CustomResourceConversion(strategy="None"), versions=versions)

@@ -42,9 +42,7 @@ dump lacks them.
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
-    """Adds placeholders for missing objects that pods need, but only for kinds that the dump omits entirely.
-    Any other missing object was probably missing in the real cluster too.
-    """
+    """Adds placeholders for objects that pods need but the dump lacks."""
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
     for obj in (
@@ -52,6 +50,7 @@ def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
         for namespace, spec in _pod_specs(inventory)
         for each in _build_pod_dependency_stubs(namespace, spec)
     ):
+        # If the dump has other objects of this kind, the real cluster probably lacked this one too.
         if type(obj) not in present and obj.metadata.name not in _BUILT_IN_OBJECTS.get(type(obj), ()):
             known = wanted.setdefault((type(obj), namespaced_name(obj)), obj)
             if isinstance(obj, ConfigMap | Secret):

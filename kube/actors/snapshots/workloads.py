@@ -44,8 +44,8 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
 
 
 def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
-    """Makes each StatefulSet's ControllerRevision match its pod template, so that the controller does not
-    replace the pods. In the dump, the revision may be missing or lack this API server's defaults.
+    """Makes each StatefulSet's ControllerRevision match its pod template, so that the controller keeps the
+    pods.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each
@@ -55,6 +55,7 @@ def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
         name = owner.status.update_revision
         if name and owner.status.observed_generation == owner.metadata.generation:
             made = new_revision(owner, build_template_restore_patch(owner), 1, REVISION_HASH)
+            # The dump's revision may be missing, or may lack this API server's defaults.
             found = known.get((owner.metadata.namespace, name))
             inventory.put(
                 replace(found, data=made.data)

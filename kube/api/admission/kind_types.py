@@ -1,7 +1,6 @@
 """The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-They match the types that upstream derives from OpenAPI. As in upstream, a map or list of quantities has no
-CEL type.
+They match the types that upstream derives from OpenAPI.
 """
 
 from collections.abc import Iterator, Mapping
@@ -41,7 +40,7 @@ _SCALARS: Final[Mapping[str, Type | None]] = {
     "IntOrString": DYN,
     "Time": TIMESTAMP,
     "MicroTime": TIMESTAMP,
-    "Quantity": None,
+    "Quantity": None,  # no CEL type, as upstream; also for maps and lists of quantities
     "interface": None,
 }
 

@@ -18,7 +18,7 @@ from kube.base.cost import charge_loop_work_budget
 _ABSENT: Final = object()
 _JSON_CONTAINER_TYPES: Final = (dict, list)
 _OVERHEAD_BYTES_PER_DEFAULT: Final = 8
-"""The extra bytes counted for each applied default, so that many tiny defaults also reach the size limit."""
+"""Added to the size of each applied default, so that many tiny defaults also reach the size limit."""
 
 
 def prune_and_default(value: JsonTree, schema: StructuralSchema | None) -> JsonTree:

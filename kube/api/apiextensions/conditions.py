@@ -66,9 +66,7 @@ _RESERVED_CRD_NAMES: Final = (
     "apiservices.apiregistration.k8s.io",
     "customresourcedefinitions.apiextensions.k8s.io",
 )
-"""The built-in resources whose storage keys have the same form as those of custom resources. A CRD with one
-of these names would collide with them in storage.
-"""
+"""A CRD with one of these names would use the same storage keys as a built-in resource."""
 
 _NAME_CONFLICT_REASONS: Final = (
     ("plural", "PluralConflict"),
@@ -114,12 +112,12 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group, including this one. As upstream, a name that the CRD requests
-    can therefore conflict with a name that it already holds.
+    ``group`` holds all CRDs of the API group, including this one.
     """
     status = crd.status
     wanted, accepted = crd.spec.names, status.accepted_names
     if wanted != accepted:
+        # As upstream, the CRD's own accepted names also count as taken.
         taken = [each.status.accepted_names for each in group]
         accepted, condition = _compute_accepted_names(wanted, accepted, taken)
         if accepted != status.accepted_names:

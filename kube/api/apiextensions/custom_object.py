@@ -60,15 +60,14 @@ def _attribute_name(name: str, position: int) -> str:
 
 
 _STRUCT_CLASS_CACHE: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""The Struct class for each tuple of field names. A class must stay cached while it has instances, because
-instances of two different classes never compare equal.
-"""
+"""The Struct class for each tuple of field names."""
 
 
 def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
     """Returns the Struct class for objects whose body has exactly these fields. Raises DecodeError."""
     if not names:
         return CustomObject
+    # Reuse a class as long as it has instances. Instances of different classes never compare equal.
     if (known := _STRUCT_CLASS_CACHE.get(names)) is not None:
         return known
     for name in filter(_NEEDS_ESCAPE.search, names):

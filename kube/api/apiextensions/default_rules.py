@@ -19,8 +19,9 @@ from kube.apimachinery.meta.struct import NO_RAW
 _PLACEHOLDER_TYPE_META: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path to a value under an object's kind, apiVersion or metadata field, such as ``("metadata",
-"labels")``. None stands for a list item. The path is empty for values under any other field.
+"""A path that starts at kind, apiVersion or metadata, such as ``("metadata", "finalizers", None)``.
+
+None stands for a list item. All other fields, such as spec, have the empty path.
 """
 
 

@@ -26,11 +26,8 @@ _COST_PER_FIELD: Final = 30
 
 
 def has_embedded_resource(schema: JSONSchemaProps) -> bool:
-    """Returns whether any field in the schema is marked x-kubernetes-embedded-resource.
-
-    Each field is also charged to the event loop's CPU budget, so that the caller processes a large schema in
-    a thread.
-    """
+    """Returns whether any field in the schema is marked x-kubernetes-embedded-resource."""
+    # A large schema exhausts the budget, which moves the caller's work to a thread.
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)
     return any(

@@ -103,7 +103,7 @@ class _SchemaNodeContext:
             reason = "unable to convert structural schema to CEL declarations"
             field.internal_error(ValueError(f"internal error: {error}: {reason}"))
             return
-        # If the schema doesn't limit how many times this value can occur, assume the most that fit in one
+        # ``count`` is how often the value can occur. Without a limit in the schema, assume it fills a
         # request.
         count = MAX_REQUEST_BYTES // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.iter_items(self.schema.x_kubernetes_validations):

@@ -87,10 +87,9 @@ class _ValueWithOldValue:
     """The value's schema. If it is None, ``is_unchanged`` treats the value as changed."""
 
     def is_unchanged(self) -> bool:
-        """Returns whether the update leaves this value unchanged. If there is no old value to compare with,
-        the nearest enclosing value that has an old value is compared instead.
-        """
+        """Returns whether the update leaves this value unchanged."""
         place: _ValueWithOldValue | None = self
+        # Without an old value to compare with, move up to the nearest parent that has one.
         while place and place.old is None:
             place = place.around
         if place is None or place.schema is None:

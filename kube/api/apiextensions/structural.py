@@ -35,8 +35,8 @@ _FORBIDDEN_IN_COMBINATORS: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The schema attributes that are forbidden inside ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Each key
-completes the error message "must be ...".
+"""The schema attributes that are forbidden inside ``allOf``, ``anyOf``, ``oneOf`` and ``not``, grouped by the
+word in "must be <word> to be structural".
 """
 
 _COST_PER_SCHEMA: Final = 150

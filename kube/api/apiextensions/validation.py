@@ -267,13 +267,13 @@ def _validate_object_value(
 def _validate_schema_combinators(
     value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors
 ) -> int:
-    """Checks ``allOf``, ``anyOf``, ``oneOf`` and ``not``. Ratcheting is disabled here, because it would let
-    an unchanged value pass every subschema, including that of ``not``.
-    """
+    """Checks ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
 
     def validate_alternatives(alternatives: Iterable[StructuralSchema]) -> Iterator[tuple[int, SchemaErrors]]:
         for alternative in alternatives:
             found = SchemaErrors(errors.root)
+            # Pass no old value. Ratcheting would let an unchanged value match every subschema, even under
+            # ``not``.
             yield validate(value, alternative, path, found), found
 
     passed = 0

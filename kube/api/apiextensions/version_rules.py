@@ -58,8 +58,8 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_fields_common_to_versions(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # The shared fields are checked on one version. Prefer a version with the status subresource, because its
-    # schema rules are stricter.
+    # Checking one version is enough. Prefer one with the status subresource, which makes the schema rules
+    # stricter.
     first = max(versions, key=_has_status_subresource, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:

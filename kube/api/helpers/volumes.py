@@ -20,8 +20,8 @@ SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 STORAGE_PROVISIONER: Final = "volume.kubernetes.io/storage-provisioner"
 LEGACY_STORAGE_PROVISIONER: Final = "volume.beta.kubernetes.io/storage-provisioner"
 LOCAL_PATH: Final = "/var/local-path-provisioner"
-"""The directory that provisioned PersistentVolumes show in their paths, as in a kind cluster. The data is
-actually stored elsewhere.
+"""The directory shown in a provisioned PersistentVolume's path, as with the kind tool. The data is stored
+elsewhere.
 """
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"
 

@@ -311,11 +311,10 @@ def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
 
 
 def _field_default(field: Field, body: Schema) -> Schema:
-    """Returns the ``default`` keyword for a field's schema: the declared default, or else the Go zero value
-    if the field is always serialized.
-    """
+    """Returns the ``default`` keyword for a field's schema, or ``{}`` if there is none."""
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):
         return {}
+    # Go always serializes this field, so its zero value is the default.
     return _default_from_go_zero_value(field.type, body)

@@ -1,8 +1,4 @@
-"""Schema information that the Go field table ``fields.tsv`` lacks: required fields, atomic types and unions.
-
-A field is normally required unless it is ``omitempty`` or a non-pointer struct. This module lists the
-exceptions.
-"""
+"""Schema facts that the Go field table ``fields.tsv`` lacks: required fields, atomic types and unions."""
 
 from typing import Final
 
@@ -103,7 +99,9 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""Fields that the schema marks as required, although in Go they are ``omitempty`` or non-pointer structs."""
+"""Extra required fields, by type. Normally, ``omitempty`` fields and non-pointer structs are optional, and
+all other fields are required.
+"""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",

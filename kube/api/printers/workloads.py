@@ -76,14 +76,13 @@ def _format_revision_owner(obj: apps_v1.ControllerRevision) -> str:
 _JOB_STATES: Final = (
     ("Complete", "Complete"),
     ("Failed", "Failed"),
+    # The empty type matches a Job that is being deleted.
     ("", "Terminating"),
     ("Suspended", "Suspended"),
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""Pairs of a Job condition type and the text that the Status column shows for it. The first matching pair is
-used. The type "" matches a Job that is being deleted.
-"""
+"""Pairs of (Job condition type, text in the Status column). The first match wins."""
 
 
 def _job_state(obj: Job) -> str:
@@ -115,9 +114,7 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""Maps each HPA metric type to a tuple: its attribute in the metric spec, whether it measures a resource such
-as CPU, and whether its target may be of type Value.
-"""
+"""Maps each HPA metric type to (attribute in the spec, is a resource such as CPU, allows a Value target)."""
 
 
 def _format_quantity(value: Quantity | None) -> str:

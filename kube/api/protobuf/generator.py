@@ -86,7 +86,8 @@ def _generate_message_code(
             value = f"value := obj.{attributes[field.json]}"
             yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
             yield from _indent_lines(_generate_field_code(target, field))
-        else:  # an embedded Go struct is a nested protobuf message, but in Python its fields are on `obj` itself
+        else:
+            # An embedded Go struct. Protobuf nests its fields, but Python has them directly on `obj`.
             inner = f"{target}_"
             yield from _generate_message_code(inner, field.type.package, field.type.name, attributes)
             yield f"if {inner}: {_generate_length_prefixed_code(target, field.proto, inner)}"

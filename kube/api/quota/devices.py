@@ -33,9 +33,7 @@ class ExtendedResourceInfo(Struct, frozen=True):
     resources: Mapping[str, str] = {}
     """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """The quota usage that was already charged to the pod, if this claim was created for a pod's extended
-    resources. The claim must not be charged for it again.
-    """
+    """The quota usage of the pod whose extended resources this claim provides, if any."""
 
     def quota_names(self) -> set[str]:
         """Returns the ``requests.*`` quota names for the extended resources of all DeviceClasses."""
@@ -73,6 +71,7 @@ def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -
         if devices := used.get(device_class + DEVICE_QUOTA_SUFFIX):
             add_amounts(more, dict.fromkeys(_device_quota_resource_names(device_class, resource), devices))
     for name, value in more.items():
+        # Don't charge the claim for devices that were already charged to its pod.
         if (left := value - extended.charged.get(name, 0)) > 0:
             used[name] = left
     return used
@@ -89,14 +88,13 @@ def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
 def is_pod_extended_resource_claim(
     claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]
 ) -> bool:
-    """Returns whether ``claim`` provides the pod's extended resources. Until the pod's status names a claim,
-    the oldest claim created for that purpose is chosen.
-    """
+    """Returns whether ``claim`` provides the pod's extended resources."""
     if not is_controlled_by(claim, pod):
         return False
     status = pod.status.extended_resource_claim_status
     if status is not None:
         return status.resource_claim_name == claim.metadata.name
+    # The pod's status names no claim yet, so the oldest candidate wins.
     return not any(
         is_controlled_by(each, pod) and _creation_order_key(each) < _creation_order_key(claim)
         for each in others

@@ -103,8 +103,9 @@ def quota_release_time(pod: v1.Pod) -> float | None:
 
 
 def spec_quantities_by_quota_name(obj: Any) -> Mapping[str, Quantity]:
-    """Returns the quantities in an object's spec, by quota resource name. They determine the unit suffix
-    (``Gi`` or ``G``) with which quota usage is printed.
+    """Returns the quantities in an object's spec, by quota resource name.
+
+    Quota usage copies their format: a request of ``1Gi`` is printed in ``Gi``, not ``G``.
     """
     if isinstance(obj, v1.Pod):
         containers = (*obj.spec.containers, *obj.spec.init_containers)

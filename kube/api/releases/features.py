@@ -157,8 +157,7 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
             f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
         )
     gates = {name: is_on for is_on in settings for name in GANG_SCHEDULING_GATES}
-    # If only the runtime config enabled PodGroups, also turn on the feature gate that lets them have
-    # ResourceClaims.
+    # Enabling PodGroups through the runtime config alone also enables their ResourceClaims.
     if True in settings and chosen.keys().isdisjoint((*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")):
         gates["DRAWorkloadResourceClaims"] = True
     return gates
@@ -194,11 +193,11 @@ def fields_added_after_version(version: str) -> frozenset[str]:
 
 _CEL_FUNCTIONS: Final = {
     "AuthorizeWithSelectors": ("fieldSelector", "labelSelector"),
+    # Kubernetes allows a function one release after adding it.
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""Maps a feature gate or Kubernetes release to the CEL functions that it allows in new expressions.
-Kubernetes allows a function one release after adding it.
+"""The CEL functions that new expressions may use only with a given feature gate, or from a given release on.
 """
 
 

@@ -19,8 +19,8 @@ _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _POD_GROUP_CLAIMS_FIELD: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
 _SKIPPED_RECURSIVE_TYPE: Final = "JSONSchemaProps"
 _MAX_NESTING: Final = 2
-"""The depth to which a recursive type is searched for feature-gated fields. Validation rejects
-CompositePodGroup templates that nest deeper.
+"""How deep to search a recursive type for feature-gated fields. Valid CompositePodGroup templates nest no
+deeper.
 """
 _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
 """Maps a feature-gated field to the value that it is reset to, instead of being cleared, when its gate is off."""
@@ -185,9 +185,8 @@ class FieldMatcher:
         ``old`` is kept.
         """
         kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
-        if (
-            _POD_GROUP_CLAIMS_FIELD in kept
-        ):  # a PodGroup with ResourceClaims also needs the status field that records them
+        # If a PodGroup keeps its ResourceClaims, keep their statuses too.
+        if _POD_GROUP_CLAIMS_FIELD in kept:
             kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)

@@ -137,8 +137,9 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
 
 
 def _format_go_value(value: Any, *, is_untyped: bool) -> str:
-    """Formats a value like Go's ``%#v``, as error messages did before Kubernetes 1.34. Raises ValueError for
-    a struct, because Go's output would contain pointer addresses.
+    """Formats a value like Go's ``%#v``, as error messages did before Kubernetes 1.34.
+
+    Raises ValueError for a struct.
     """
     if value is None:
         return '"null"'
@@ -150,7 +151,7 @@ def _format_go_value(value: Any, *, is_untyped: bool) -> str:
         isinstance(each, str) and not key[:1].isupper() for key, each in value.items()
     ):
         return _format_untyped_go_value(value).replace("interface {}", "string", 1)
-    raise ValueError(value)
+    raise ValueError(value)  # Go's output would contain pointer addresses
 
 
 def _format_untyped_go_value(value: Any) -> str:

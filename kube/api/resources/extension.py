@@ -101,15 +101,14 @@ def _make_metrics_resource(group: str, version: str, type_reference: str) -> Met
     )
 
 
+# One Python type serves both versions. They differ only in fields that are not read here.
 CUSTOM_METRICS: Final = tuple(
     _make_metrics_resource(
         "custom.metrics.k8s.io", version, "kube.api.types.custom_metrics_v1beta2:MetricValue"
     )
     for version in ("v1beta2", "v1beta1")
 )
-"""The two versions of the custom metrics API, newest first. They share one Python type, because they are the
-same in all fields that this project reads.
-"""
+"""The two versions of the custom metrics API, newest first."""
 EXTERNAL_METRICS: Final = _make_metrics_resource(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"
 )

@@ -26,9 +26,7 @@ from kube.base.on_demand import cached_property
 StructType = type[Struct]
 
 _LARGE_BODY_BYTES: Final = 64 * 1024
-"""If a request body is larger than this, the keys of its large maps are sorted after decoding, which speeds
-up later encoding.
-"""
+"""A request body above this size has its large maps sorted after decoding, to speed up later encoding."""
 _LARGE_MAP_KEYS: Final = 5_000
 """A map with more than this many keys counts as large."""
 
@@ -122,8 +120,9 @@ class ObjectHandler:
         return apply_defaults(obj)
 
     def apply_defaults_after_merge(self, obj: Any) -> Any:
-        """Applies defaults after server-side apply or mutating admission. Unlike the ``default`` method, it
-        does not remove invalid null values from custom resources.
+        """Applies defaults after server-side apply or mutating admission.
+
+        Invalid nulls stay in a custom resource, whereas ``default`` removes them.
         """
         return self.default(obj)
 

@@ -88,11 +88,10 @@ def _validate_csr(
 
 
 def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Field) -> None:
-    """Rejects unknown and duplicate key usages in a CSR. On an update, each of these two checks is skipped if
-    the ``stored`` usages already fail it.
-    """
+    """Rejects unknown and duplicate key usages in a CSR."""
     if not usages:
         field.required()
+    # On an update, skip a check if the ``stored`` usages already fail it.
     if all(usage in USAGES for usage in stored):
         for usage_field, usage in field.iter_items(usages):
             usage_field.check_enum(usage, USAGES)

@@ -27,9 +27,7 @@ _SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
 class _WildcardCelFieldMapping(dict[str, Member]):
-    """A mapping that returns the same CEL type for every key, so that the cost estimator can look up any key
-    of a CEL map.
-    """
+    """Returns the same CEL type for every key. The cost estimator can then look up any key of a CEL map."""
 
     def __init__(self, value: Type) -> None:
         super().__init__()

@@ -25,9 +25,7 @@ from kube.apimachinery import names
 MAX_PARALLELISM: Final = 100_000
 MAX_FAILED_INDEXES: Final = 100_000
 COMPLETIONS_SOFT_LIMIT: Final = 100_000
-"""Above this many completions, a Job with backoffLimitPerIndex must set maxFailedIndexes, and has lower
-limits on that field and on parallelism.
-"""
+"""A Job that has more completions and uses backoffLimitPerIndex gets stricter limits."""
 _LARGE_JOB_PARALLELISM_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63
 _MODES: Final = ("NonIndexed", job_policies.INDEXED)

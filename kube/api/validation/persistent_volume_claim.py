@@ -130,9 +130,8 @@ def _undo_allowed_storage_class_change(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Returns ``changed`` with storageClassName reset to its old value if the update may change it, so that
-    the immutability check passes. An update may set the class for the first time, or move it from the beta
-    annotation to the field.
+    """Returns ``changed`` with an allowed change of storageClassName undone, so that the immutability check
+    passes.
     """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),
@@ -140,8 +139,10 @@ def _undo_allowed_storage_class_change(
     )
     name = new.spec.storage_class_name
     if old.spec.storage_class_name is None and name is not None:
+        # Allowed: the class moves from the beta annotation to the field.
         if was is not None and name == was and given in (None, was):
             return replace(changed, storage_class_name=None)
+        # Allowed: the field is set for the first time.
         if was is None or name == was:
             changed = replace(changed, storage_class_name=None)
     if (given or "") != (was or ""):

@@ -69,9 +69,8 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 @memoize_recent_calls
 def _is_valid_spec(spec: v1.PodSpec, features: EnabledFeatureGates) -> bool:
-    """Returns True if the spec is valid for any pod name. Always returns False if the spec has an ephemeral
-    volume, because that volume's PVC name depends on the pod's name.
-    """
+    """Returns True if the spec is valid whatever the pod's name is."""
+    # The name of an ephemeral volume's PVC depends on the pod's name.
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False
     return passes_validation(_validate_spec, spec, _NO_METADATA, features=features)

@@ -175,11 +175,7 @@ def _forbid_resource_removal(
 def _mask_pod_level_resources(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
-    """Validates a resize of pod-level resources. Returns ``new`` with CPU and memory reset to their ``old``
-    values.
-
-    Returns None if the pod had no pod-level resources and nothing is left after the reset.
-    """
+    """Validates a resize of pod-level resources, and returns ``new`` with CPU and memory reset to ``old``."""
     at = field.child("resources")
     if new is None:
         at.forbidden("pod-level resources cannot be removed")
@@ -187,6 +183,7 @@ def _mask_pod_level_resources(
     if old is not None:
         _forbid_resource_removal(new, old, "pod-level resource", at)
     masked = _revert_cpu_memory_requirements(new, old or v1.ResourceRequirements())
+    # The resize only added CPU or memory, so undoing it leaves no pod-level resources.
     if old is None and not (masked.requests or masked.limits or masked.claims):
         return None
     if not semantic_equal(masked, old):

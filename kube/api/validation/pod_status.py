@@ -110,12 +110,11 @@ def _is_transition_allowed(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Returns whether a terminated container may change from ``status`` to its entry in the new statuses
-    ``now``. An empty ``containers`` list forbids any restart, as needed for ephemeral containers.
-    """
+    """Returns whether a terminated container may change from ``status`` to its new status in ``now``."""
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:
         return True
+    # ``containers`` is empty for ephemeral containers, which never restart.
     if containers and has_restart_all_containers_rule(spec):
         return True
     terminated = status.state.terminated

@@ -220,8 +220,8 @@ def _validate_counter_consumption(consumption: v1.DeviceCounterConsumption, fiel
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:
-    """Validates a counter set in a ResourceSlice. ``set_name`` is the set's name, and errors about it are
-    reported at the JSON field ``name``.
+    """Validates a counter set in a ResourceSlice. ``name`` is the JSON field that holds ``set_name``, such as
+    "counterSet".
     """
     field.child(name).check_required(set_name, names.check_dns1123_label)
     at = field.child("counters")

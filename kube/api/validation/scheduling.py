@@ -71,11 +71,7 @@ def _validate_pod_affinity_term(term: v1.PodAffinityTerm, field: Field) -> None:
 def _validate_label_keys(
     selector: LabelSelector | None, match: Sequence[str], mismatch: Sequence[str], field: Field
 ) -> None:
-    """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
-
-    The server has already merged ``matchLabelKeys`` into the selector, so such a key is an error only if the
-    selector has it twice.
-    """
+    """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector."""
     if not match and not mismatch:
         return
     _validate_keys(match, selector, field.child("matchLabelKeys"))
@@ -84,6 +80,7 @@ def _validate_label_keys(
     if selector is not None and positions:
         seen = set(selector.match_labels)
         for expression in selector.match_expressions:
+            # The server has already added each key to the selector once. Only a second use is an error.
             if expression.key in positions and expression.key in seen:
                 detail = "exists in both matchLabelKeys and labelSelector"
                 field.index(positions[expression.key]).report_invalid(expression.key, detail)

@@ -26,8 +26,8 @@ _IMMUTABLE_FIELDS: Final = (
     *("parent_composite_pod_group_name", "scheduling_constraints", "resource_claims", "disruption_mode"),
     *("priority_class_name", "priority", "preemption_policy"),
 )
-"""All fields that are immutable in a PodGroup, a PodGroup template or a Job's ``spec.scheduling``. Not every
-type has every field.
+"""The immutable fields of PodGroups, their templates and a Job's ``spec.scheduling``. Each type has only
+some.
 """
 _CANNOT_SET_MESSAGE: Final = "field cannot be set once created"
 _CANNOT_CLEAR_MESSAGE: Final = "field cannot be cleared once set"

@@ -43,8 +43,8 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: EnabledFeatureGates = LATEST
-    """The server's feature gates. Memoized validators must take the gates as an argument, so that the cache
-    key includes them.
+    """The server's feature gates. Pass them to a memoized validator as an argument, to make them part of its
+    cache key.
     """
 
     def child(self, name: str, *more: str) -> Field:
@@ -102,8 +102,10 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.forbidden, detail)
 
     def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """Records an "Unsupported value" error. Set ``named=False`` if upstream declares the field as a plain
-        Go string, not as a named type such as ``v1.Protocol``. This affects how the value is quoted.
+        """Records an "Unsupported value" error.
+
+        Set ``named=False`` if the field's Go type is ``string``, not a named type such as ``v1.Protocol``.
+        Upstream quotes the two differently.
         """
         shown_value = GoNamedString(value) if named and isinstance(value, str) else value
         self._abort_on_first_error(field.not_supported, shown_value, supported)

@@ -68,8 +68,8 @@ def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
 
 
 _UNION_FIELDS: Final = ("Items", "AdditionalProperties", "AdditionalItems")
-"""The JSONSchemaProps fields that are unions, such as "a schema or a bool". Go represents each union as a
-struct with one field per alternative.
+"""The JSONSchemaProps fields with several possible types, such as a schema or a bool. In Go, each is a struct
+with one field per type.
 """
 
 

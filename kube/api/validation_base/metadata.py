@@ -217,11 +217,7 @@ _IMMUTABLE: Final = attrgetter(*_IMMUTABLE_FIELDS)
 def validate_object_meta_update(
     new: ObjectMeta, old: ObjectMeta, field: Field, *, any_finalizer: bool = False
 ) -> None:
-    """Validates the metadata of an update.
-
-    Names and owner references are not checked again if they are unchanged. Labels and annotations always are,
-    because a Binding may have copied invalid ones to a stored pod.
-    """
+    """Validates the metadata of an update."""
     field = field.child("metadata")
     if old.deletion_timestamp is not None:
         _validate_no_new_finalizers(new.finalizers, old.finalizers, field.child("finalizers"))
@@ -234,6 +230,7 @@ def validate_object_meta_update(
         for name, value, old_value in zip(_IMMUTABLE_FIELDS.values(), values, before, strict=True):
             if value != old_value:
                 field.child(name).check_immutable(value, old_value)
+    # Check even unchanged labels and annotations. A Binding may have copied invalid ones to a stored pod.
     if new.labels or new.annotations:
         _validate_labels_and_annotations(new, field)
     if new.owner_references != old.owner_references:

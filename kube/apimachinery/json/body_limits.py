@@ -31,10 +31,9 @@ MAX_OBJECTS: Final = 39_000
 comparison, the Argo Workflows CRDs contain 13,000.
 """
 
+# Lower than ``MAX_OBJECTS``, because each list item in a pod also adds to its managedFields.
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. Real pods have up to 1,000. This limit is
-lower than ``MAX_OBJECTS``, because each list item in a pod also adds to its managedFields.
-"""
+"""The maximum number of JSON objects in a pod or pod template. Real pods have up to 1,000."""
 
 MAX_FIELD_NAMES: Final = 20_000
 """The maximum number of distinct field names and map keys. Real manifests have up to 600."""
@@ -53,9 +52,7 @@ _MAX_STORABLE_FIELD_NAMES: Final = 200_000
 """No object that fits in the store can have more distinct field names than this."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""The JSON text is split at its quote characters in batches of this many, so that the GIL is not held for
-long. The number must be even, or a batch could end inside a JSON string.
-"""
+"""The number of quotes to split at in one batch. Must be even, or a batch could end inside a JSON string."""
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
 """Maps each bracket to its change in nesting depth. The values are offset by one (2 for opening, 0 for
@@ -84,23 +81,22 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # Reject integers that overflow float64. They have over 300 digits, so as a quick test, sample every 100th
-    # byte and look for three digits in a row.
+    # An integer that overflows float64 has over 300 digits. In a sample of every 100th byte, it shows up as
+    # three digits in a row.
     if _THREE_DIGITS.search(data[::100]):
         _reject_overflowing_integers(data, stored)
 
 
 def enforce_limits_after_patch(new: bytes, old: bytes, max_nested_json_objects: int = MAX_OBJECTS) -> None:
-    """Checks a patched object with ``enforce_body_limits``. The check is skipped if the object has not grown
-    and is no larger than ``COUNT_THRESHOLD_BYTES``.
-    """
+    """Checks a patched object with ``enforce_body_limits``."""
+    # Skip a small object that has not grown.
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         enforce_body_limits(new, max_nested_json_objects, old)
 
 
 def max_json_values_for_update(stored: bytes) -> int:
-    """Returns how many JSON values a request body that updates the object ``stored`` may contain. The
-    conversion of a YAML or protobuf body to JSON stops at this limit.
+    """Returns the maximum number of JSON values in a YAML or protobuf body that updates the object
+    ``stored``.
     """
     return MAX_VALUES + _estimate_value_count(stored)
 
@@ -155,13 +151,11 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_nested_json_objects: i
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # One (max objects, max field names) pair for each part of the body: the content, the metadata and
-    # managedFields. managedFields needs higher limits, because it has an object for every field and list
-    # item.
+    # The (max objects, max field names) for each part of the body.
     limits = (
-        (max_nested_json_objects, MAX_FIELD_NAMES),
-        (max_nested_json_objects, MAX_FIELD_NAMES),
-        (MAX_VALUES, MAX_VALUES),
+        (max_nested_json_objects, MAX_FIELD_NAMES),  # content
+        (max_nested_json_objects, MAX_FIELD_NAMES),  # metadata
+        (MAX_VALUES, MAX_VALUES),  # managedFields, which has an object for every field and list item
     )
     for new, old, (objects, names) in zip(
         _count_body_and_metadata_elements(data),
@@ -196,6 +190,7 @@ def _count_json_elements(data: bytes) -> _JsonElementCounts:
     values = objects = 0
     rest = _strip_escapes(data)
     while rest:
+        # Split in batches, so that the GIL is not held for long.
         *parts, rest = rest.split(b'"', _SPLIT_BATCH_SIZE)
         if len(parts) < _SPLIT_BATCH_SIZE:
             parts, rest = [*parts, rest], b""

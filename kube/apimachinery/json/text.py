@@ -159,17 +159,14 @@ def is_well_formed(data: bytes) -> bool:
 
 
 def may_have_duplicate_keys(data: bytes) -> bool:
-    """Returns whether the JSON may contain duplicate keys. Malformed JSON (see ``is_well_formed``) also
-    returns True.
-
-    The check decodes and re-encodes the JSON, which drops duplicate keys, and then compares the number of
-    colons (including escaped ones) before and after.
-    """
+    """Returns True if the JSON may contain duplicate keys, or is malformed (see ``is_well_formed``)."""
     colons = data.count(b":")
+    # Count escaped colons too.
     if rb"\u003" in data:
         escapes = data.replace(rb"\\", b"")
         colons += escapes.count(rb"\u003a") + escapes.count(rb"\u003A")
     try:
+        # Decoding drops duplicate keys, so the re-encoded JSON would have fewer colons.
         return colons != _ENCODE(_UNTYPED_DECODER.decode(data)).count(b":")
     except (msgspec.DecodeError, ValueError, RecursionError):
         return True

@@ -184,17 +184,14 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Appends to ``found`` the field paths that a manager would own after applying this map.
-
-    If a field from the schema holds a list or a non-empty map, the manager owns the contents but not the
-    field itself.
-    """
+    """Appends to ``found`` the field paths that a manager would own after applying this map."""
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED
     for key, below in value.items():
         at = (*path, f"f:{key}")
         if below.__class__ is list or (below and below.__class__ is dict):
             _collect_applied_field_paths(fields.get(key) or other, below, at, found)
+            # For a field declared in the schema, such as ``spec``, the manager owns only the contents.
             if key not in fields:
                 found.append(at)
         else:

@@ -41,8 +41,8 @@ def path_element_for_set_value(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the argument only serves as the cache key
-    """Returns the cache slot for a ``fieldsV1`` value. The slot is a list, which is empty until the caller
-    stores the decoded value in it.
+    """Returns the cached list for a ``fieldsV1`` value. The list starts empty, and the caller adds the
+    decoded value.
     """
     return []
 
@@ -83,8 +83,8 @@ _LEAF: Final[dict[str, Any]] = {}
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
-    # Alphabetical order is right if all keys are field names (prefix `f:`). Keys of list items (`i:`, `k:`,
-    # `v:`) need a special order.
+    # List item keys (`i:`, `k:`, `v:`) need a special order. If there are any, they come after the field
+    # names (`f:`).
     if keys and not keys[-1].startswith("f"):
         keys = sort_in_chunks(keys, _element_sort_key)
     return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}

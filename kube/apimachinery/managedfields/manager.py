@@ -43,8 +43,9 @@ _OWNER_UID_KEY_SUFFIX: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET_MANAGED_FIELDS: Final[Entries] = (ManagedFieldsEntry(),)
-"""The managedFields value ``[{}]``, which clients send to clear the managed fields. ``[]`` also decodes to
-this value, so that it differs from an omitted field.
+"""The managedFields value ``[{}]``, which clients send to clear the managed fields.
+
+``[]`` is decoded as ``[{}]`` too. Otherwise it would look like an omitted field.
 """
 
 _NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
@@ -169,6 +170,7 @@ class FieldManager:
         own = (manager or "unknown", UPDATE, self._version, self._subresource)
         found = None
         for entry in entries:
+            # The owner's UID is not needed: a change to an owner reference never takes this fast path.
             fields = _decode_fields_without_owner_uid(bytes(entry.fields_v1))
             if fields is None:
                 return None
@@ -261,13 +263,9 @@ class FieldManager:
 
 
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1`` value, or returns None if it is malformed. The owner reference's UID is removed
-    first, so that similar objects such as node Leases share one cache entry.
-
-    Removing the UID is safe, because an update that changes an owner reference falls back to the full
-    managedFields computation.
-    """
+    """Decodes a ``fieldsV1`` value without its owner reference's UID, or returns None if it is malformed."""
     try:
+        # Without the UID, similar objects such as node Leases share one cache entry.
         return decode_fields_v1(_strip_owner_uid(text))
     except ValueError:
         return None

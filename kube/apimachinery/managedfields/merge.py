@@ -85,9 +85,9 @@ def _merged_list_order(
     left: list[str], right: list[str], counts: dict[str, int]
 ) -> Iterator[tuple[str, int | None]]:
     """Yields (path element, index in the live list) for each item of the merged list. The index is None for
-    an item from the applied configuration.
+    an applied item.
 
-    Items that are only in the live list keep their position relative to the items that are in both lists.
+    For example, live ``[a, x, b]`` and applied ``[a, b, c]`` merge to ``[a, x, b, c]``.
     """
     in_right, done = set(right), set[str]()
     shared = iter([element for element in right if element in counts])

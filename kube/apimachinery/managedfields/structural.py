@@ -24,8 +24,8 @@ from kube.apimachinery.managedfields.schema import (
 _SCALARS: Final[Mapping[str, SchemaNode]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _PLAIN_STRINGS: Final = ("", "byte")
-"""The OpenAPI formats for which a ``type: string`` field accepts only strings. With any other format, such as
-int-or-string, it also accepts numbers.
+"""The OpenAPI string formats that accept only strings. Other formats, such as int-or-string, also accept
+numbers.
 """
 
 

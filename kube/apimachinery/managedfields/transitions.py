@@ -27,8 +27,7 @@ container ID.
 """
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
-"""Matches the value of a JSON field if it differs between similar objects, as an IP address does. Strings
-that are items of a JSON array don't match.
+"""Matches a ``_VARYING_STRING`` that is a field's value, as in ``"podIP":"10.0.0.1"``, but not an array item.
 """
 
 _LIST_KEY_VALUE_SEPARATOR: Final = b'\\":\\"'
@@ -57,8 +56,8 @@ class _ManagedFieldsEntryTemplate(NamedTuple):
     """The index of the existing managedFields entry whose timestamp is reused, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """A template for the entry's ``fieldsV1``. Bytes are literal text, and each int is a placeholder for a
-    value that differs between objects, such as an IP address. Empty if there are no placeholders.
+    """The entry's ``fieldsV1``, cut into literal bytes and int placeholders. A placeholder stands for a
+    per-object value, such as an IP address. Empty if there are no placeholders.
     """
 
 
@@ -71,20 +70,18 @@ class ManagedFieldsUpdateCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns an object's managedFields entries after an update. ``held`` are the entries before it, and
-        ``change`` is the encoded update.
+        """Returns the managedFields entries that result from applying the encoded update ``change`` to
+        ``held``.
 
-        On a cache miss, the callback ``find(time)`` computes the entries. Its result must depend only on this
-        method's arguments.
+        ``find(time)`` computes them on a cache miss. Its result must depend only on this method's arguments.
         """
         identities = b"\0".join(
             [_managed_fields_entry_key(entry).encode() + bytes(entry.fields_v1) for entry in held]
         )
         if len(change) + len(identities) > _MAX_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
-        if (
-            _LIST_KEY_VALUE_SEPARATOR in change
-        ):  # skip the cache: a string value contains JSON, which would be mistaken for a fieldsV1 list key
+        # JSON inside a string value would be mistaken for a fieldsV1 list key, so skip the cache.
+        if _LIST_KEY_VALUE_SEPARATOR in change:
             return find(now)
         # The patterns capture object-specific values, such as IP addresses, so split() puts those at the odd
         # indexes.

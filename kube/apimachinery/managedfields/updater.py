@@ -45,9 +45,9 @@ class MissingVersionError(Exception):
 
 
 class RemovedVersionError(Exception):
-    """Raised if a managedFields entry refers to a version that has been removed from the CRD.
+    """Raised if a managedFields entry refers to a version that the CRD no longer has.
 
-    As in Kubernetes, this fails an apply, and makes an update clear the managed fields.
+    As in Kubernetes, an apply then fails, and an update clears the managed fields.
     """
 
 
@@ -183,9 +183,8 @@ class ManagedFieldsUpdater:
     def _add_back_owned_fields(
         self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str
     ) -> JsonTree:
-        """Restores the fields of ``merged`` that are missing from ``pruned`` but still owned by a field
-        manager. Fields are restored one API version at a time, starting with the version ``first``.
-        """
+        """Returns ``pruned`` plus the fields of ``merged`` that a field manager still owns."""
+        # Fields are restored one API version at a time, starting with ``first``.
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():
             owned[each.api_version] = owned.get(each.api_version, EMPTY) | each.fields

@@ -38,11 +38,7 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def install_attribute_hints(values: Iterable[Any]) -> None:
-    """Makes each API type in ``values`` raise a helpful error when code misspells an attribute or assigns to
-    one.
-
-    A shared base class can't do this, because msgspec overrides an inherited ``__setattr__``.
-    """
+    """Makes each API type in ``values`` raise a helpful error for a misspelled attribute or an assignment."""
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
             fields = cls.__struct_fields__
@@ -58,4 +54,5 @@ def install_attribute_hints(values: Iterable[Any]) -> None:
                     and not hasattr(builtins, name)
                 ):
                     setattr(cls, name, _WrongAttributeHintDescriptor(name, right))
+            # Set this on every class, because msgspec overrides an inherited ``__setattr__``.
             cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # replaces the method on purpose

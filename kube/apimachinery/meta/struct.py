@@ -91,12 +91,11 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickles only the fields that are set. The encoder recognizes an unset field by the identity of its
-        default value, which pickling would not preserve.
-        """
+        """Pickles only the fields that are set."""
         names, defaults = self.__struct_fields__, self.__struct_defaults__
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))
         values = ((name, getattr(self, name)) for name in names)
+        # The encoder detects an unset field with ``is``, so an unpickled copy of a default would look set.
         given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
         return _unpickle_struct, (type(self), given)
 

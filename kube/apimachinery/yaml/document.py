@@ -28,9 +28,7 @@ MAX_ALIASED_NODES: Final = 10_000
 """The maximum number of nodes that aliases may add. The bytes they add are limited to the request body size."""
 
 _MAX_EVENTS_PER_VALUE: Final = 3
-"""The most parser events per YAML value. The worst case is a list or map under a key, which produces a key, a
-start and an end event.
-"""
+"""The most parser events per YAML value. For example, ``a: []`` has three: key, list start and list end."""
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 

@@ -36,9 +36,8 @@ class CostBudgetExceededError(Exception):
 
 
 def choose_cel_executor(*, asks: bool) -> Runner:
-    """Returns the function that runs a request's CEL expressions. It moves slow ones to a thread, unless they
-    call the authorizer (``asks``), which is not thread-safe.
-    """
+    """Returns the runner for a request's CEL expressions. Set ``asks`` if they call the authorizer."""
+    # The authorizer is not thread-safe, and ``offload`` may use a thread.
     return retry_while_authorization_pending if asks else offload
 
 

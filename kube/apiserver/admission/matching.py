@@ -43,9 +43,7 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error message if a selector is malformed, otherwise "". The error is raised only for requests that
-    match the rules and any valid selector.
-    """
+    """The error message if a selector is malformed, otherwise ""."""
 
 
 def match_criteria_from_rules(
@@ -155,6 +153,7 @@ class AdmissionRequestMatcher:
             return None
         if not await self._matches_namespace(criteria.namespace_selector, ctx, attributes):
             return None
+        # A malformed selector fails only the requests that match everything else.
         if criteria.error:
             raise internal_error(criteria.error)
         return resource

@@ -14,9 +14,7 @@ _LATENCY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 class AdmissionLatencyRecorder:
     """Records the latency of one admission phase (mutating or validating) and of each of its plugins.
 
-    ``called`` names the plugins that run. ``idle`` names the skipped plugins, whose latency is recorded as
-    zero. The ``record_*`` methods take a list of timestamps: one from before the first plugin, and one from
-    after each plugin.
+    The ``record_*`` methods take timestamps: ``[start, after plugin 1, after plugin 2, ...]``.
     """
 
     def __init__(
@@ -37,7 +35,9 @@ class AdmissionLatencyRecorder:
         )
         self._labels = step, operation
         self._called = called
+        """The names of the plugins that run."""
         self._idle = idle
+        """The names of the skipped plugins. Their latency is recorded as zero."""
         self._width = len(called) + 1
         self._recent: list[float] = []
         """Timestamps taken around the plugin calls of recent requests, in one flat list. They have not been
@@ -47,8 +47,7 @@ class AdmissionLatencyRecorder:
 
     def record_admitted_request(self, readings: list[float]) -> None:
         """Records the latencies of a request that no plugin rejected."""
-        # The buffer expects a fixed number of readings per request. A request whose plugins were reinvoked
-        # has more, so record it directly.
+        # Reinvoked plugins add extra timestamps. The buffer needs a fixed number per request, so bypass it.
         if len(readings) != self._width:
             self._observe_plugin_latencies(readings, "false")
             return

@@ -26,10 +26,9 @@ class PluginReinvocationState(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts a pass of mutating admission. If the object has changed since this plugin's first pass, its
-        webhooks or policies with reinvocationPolicy IfNeeded are marked to run again.
-        """
+        """Starts a pass of mutating admission."""
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
+            # The object changed after the first pass, so the IfNeeded webhooks or policies run again.
             self.require_reinvocation()
 
     def should_call_plugin(self, name: str) -> bool:

@@ -149,8 +149,8 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._sync_extension_servers(remote)
-        # Create no APIService for a built-in stand-in for an extension server (such as metrics.k8s.io), so
-        # that the real server can install its own APIService.
+        # Create no APIService for built-in substitutes such as metrics.k8s.io. The real extension server must
+        # be able to install its own.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (

@@ -125,13 +125,11 @@ class VersionConvertingStorage:
         return (await self._convert_entries((entry,)))[0]
 
     async def _to_storage_version(self, obj: Any) -> Any:
-        """Converts the object to the storage version and applies that version's defaults.
-
-        The watch cache keeps this object as it is, so it needs the same defaults that a read from the store
-        would add. That includes the defaults of a status that was just cleared.
-        """
+        """Converts the object to the storage version and applies that version's defaults."""
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
+        # The watch cache keeps this object as it is. So add the defaults that a read from the store would
+        # add, even to a status that was just cleared.
         return await offload(self._stored.default, obj) if IS_LENGTHY.get() else self._stored.default(obj)
 
     async def create(

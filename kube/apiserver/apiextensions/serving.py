@@ -47,9 +47,7 @@ class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomResourceStrategy, ...]
-    """One strategy per served version. Empty if the conversion webhook's CA bundle is invalid, because every
-    request for the resource then fails.
-    """
+    """One strategy per served version."""
     store: Store
     """The store of all objects, in the storage version."""
 
@@ -134,6 +132,8 @@ class CrdInstaller:
             resource for resource in iter_served_custom_resources(crd) if table.get(*resource.gvr) is None
         )
         strategies = []
+        # With an invalid CA bundle for the conversion webhook, every request fails and no strategies are
+        # built.
         if not is_condition_true(crd, ESTABLISHED) and ca_bundle_error(get_conversion_webhook_ca_bundle(crd)):
             resources = tuple(replace(resource, is_announced=False) for resource in resources)
             for resource in resources:

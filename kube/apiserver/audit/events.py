@@ -237,9 +237,8 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except (
-            AuthorizationPendingError
-        ):  # the authorization webhook's decision has left the cache, so omit it
+        except AuthorizationPendingError:
+            # The webhook's decision is no longer cached, so omit it.
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {

@@ -80,14 +80,13 @@ class Authenticator(Protocol):
 
 
 class TokenAuthenticationResult(Struct, frozen=True):
-    """The result of authenticating a token.
-
-    ``audiences`` holds the requested audiences that the token is valid for. It is None for a token without
-    audiences, which is valid for the API server.
-    """
+    """The result of authenticating a token."""
 
     user: UserInfo
     audiences: tuple[str, ...] | None = None
+    """The requested audiences that the token is valid for. None if the token has no audiences, which makes it
+    valid for the API server.
+    """
     warning: str = ""
     """A warning for the client, explaining why it should switch to another kind of token."""
 

@@ -18,7 +18,7 @@ POD_TOKEN_SECONDS: Final = 3607
 extend the token's validity.
 """
 ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
-"""The ``attestations`` key that restricts an admission webhook token to the AdmissionReviews of one API group."""
+"""A key in an admission webhook token's ``attestations``. It limits the token to reviews of one API group."""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -38,8 +38,8 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """The node that the token is bound to, or on which the token's pod runs. Deleting the node invalidates
-    the token only in the first case.
+    """The node that the token is bound to. In a pod's token, this is the pod's node, and deleting that node
+    leaves the token valid.
     """
     validatingwebhookconfiguration: Reference | None = None
     mutatingwebhookconfiguration: Reference | None = None

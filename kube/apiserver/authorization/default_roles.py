@@ -45,8 +45,8 @@ def default_rbac_objects(
 ) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
-    Set ``has_gangs`` if the cluster serves the PodGroup API. With ``aggregated=False``, the aggregated roles
-    (admin, edit and view) are returned without rules.
+    Set ``has_gangs`` if the cluster serves the PodGroup API. Set ``aggregated=False`` to get admin, edit and
+    view without rules.
     """
     objects = _build_default_rbac_objects(has_gangs)
     if "KubeletFineGrainedAuthz" not in features:

@@ -17,9 +17,7 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Maps label selector operators to their names in a SubjectAccessReview. Requirements with other operators
-are left out of the review. That is safe, because the webhook must then approve access to more objects.
-"""
+"""Maps label selector operators to their names in a SubjectAccessReview."""
 
 
 def build_access_review_for_cel(attributes: Attributes) -> dict[str, Any]:
@@ -85,6 +83,7 @@ def _label_requirements(text: str) -> list[dict[str, Any]]:
         return []
     made = []
     for each in found:
+        # Dropping a requirement is safe, because the webhook must then approve access to more objects.
         if each.operator in _OPERATORS:
             requirement: dict[str, Any] = {"key": each.key, "operator": _OPERATORS[each.operator]}
             made.append(requirement | ({"values": list(each.values)} if each.values else {}))

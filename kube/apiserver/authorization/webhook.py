@@ -37,9 +37,7 @@ if TYPE_CHECKING:
 _SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum seconds to cache a webhook response. It can't be zero, because the request that waits for the
-response reads it from the cache.
-"""
+"""The minimum seconds to cache a webhook response."""
 
 
 class WebhookAuthorizer:
@@ -100,6 +98,7 @@ class WebhookAuthorizer:
         except (OutgoingRequestError, msgspec.ValidationError) as error:
             self._log.error("authorization webhook failed", error=str(error))
             verdict, seconds = AuthorizationVerdict(self._on_error, error=str(error)), 0.0
+        # Always cache the response, because the waiting request reads it from the cache.
         self._known[key] = self._clock.monotonic() + max(seconds, _MIN_CACHE_SECONDS), verdict
 
 

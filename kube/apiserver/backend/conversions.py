@@ -39,8 +39,9 @@ class WebhookConversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns the cached result of a webhook conversion. On a cache miss, raises an exception that
-        `run_retrying_after_conversions` must catch.
+        """Returns the cached result of a webhook conversion.
+
+        Call this only inside `run_retrying_after_conversions`, which handles cache misses.
         """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)

@@ -201,8 +201,9 @@ class ManagedFieldsTracker:
     def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the managedFields entries after an update from the object ``left`` to the object ``right``.
-        Results are cached, so don't use this for a request that sets managedFields itself.
+        """Returns the managedFields entries after an update from ``left`` to ``right``.
+
+        Results are cached. Don't use this method if the request sets managedFields.
         """
         changed = self._objects.replaced_fields_finder(left, right)
         entries = (

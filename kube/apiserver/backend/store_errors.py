@@ -10,13 +10,10 @@ STORE_FAILURES = (StoreError, CorruptObjectError, CorruptListError)
 
 
 def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
-    """Converts a store failure (see ``STORE_FAILURES``) to an ApiError. If the request certainly had no
-    effect, the error tells the client when to retry.
-
-    Corruption of the requested object itself is handled elsewhere.
-    """
+    """Converts a store failure (see ``STORE_FAILURES``) to an ApiError."""
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)
+    # In the next two cases the request had no effect, so tell the client when to retry.
     if isinstance(error, TooManyRequestsError):
         return too_many_requests(str(error), 1)
     if isinstance(error, NoLeaderError):

@@ -202,8 +202,8 @@ class ServedResourceContext:
             if self.objects.is_converted_by_webhook
             else offload(apply)
         )
-        # ``has_managers`` is false when retrying a write that was too large to store. Shrink the object by
-        # keeping only the managedFields entries of Apply operations.
+        # ``has_managers`` is false on a retry after the object was too large to store. Keep only the Apply
+        # entries of managedFields.
         if not has_managers:
             ctx.warn(_TOO_LARGE_WARNING)
             new = with_managed_fields(

@@ -40,9 +40,7 @@ else:
     wording = LazyModule("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
-"""A watch without timeoutSeconds lasts between this many seconds and twice as many (upstream's
---min-request-timeout).
-"""
+"""Upstream's --min-request-timeout. A watch without timeoutSeconds lasts one to two times this long."""
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
 

@@ -253,8 +253,8 @@ class DefaultObjectBootstrapper:
             except ApiError as error:
                 refused, before = error, existing
                 existing = await self._get_existing_object(wanted)
-                # Also retry if another writer has just created the object. For a Service, that race fails
-                # with "IP already allocated" instead of AlreadyExists.
+                # Retry if another writer has just created the object. Checking for AlreadyExists is not
+                # enough: a Service fails with "IP already allocated".
                 is_new = before is None and existing is not None
                 if not (is_new or is_conflict(error) or is_already_exists(error) or is_not_found(error)):
                     raise

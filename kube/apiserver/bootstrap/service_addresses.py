@@ -151,8 +151,8 @@ class IPAddressRepairController:
             if is_managed_by_allocator(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
-                # An IPAddress without a Service normally gets a grace period, because a request may still be
-                # creating the Service. No such request can exist while the only API server is starting.
+                # A request may still be creating this address's Service, so allow a grace period. The
+                # exception is the startup of the only API server.
                 is_left_over = self._is_alone and not self._was_complete
                 self._orphaned_since[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._delete_leaked_addresses()
@@ -217,9 +217,8 @@ class IPAddressRepairController:
     def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Start the worker with empty context variables. Otherwise, if a leader-elected component made the
-            # current request, the worker's writes would be tied to that component's Lease and fail once it is
-            # lost.
+            # The current request may be tied to a leader's Lease. Use an empty context, so that the worker's
+            # writes don't fail when that Lease is lost.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:

@@ -1,7 +1,6 @@
-"""A registry of the control planes that share a store.
+"""A registry of the control planes that share a store, and of the simulated nodes that each one runs.
 
-Each simulated node has a number, and the registry records which control plane runs it. A control plane that
-restarts with the same host and listen address gets its old nodes back.
+A control plane that restarts with the same host and listen address gets its old nodes back.
 """
 
 import math
@@ -25,25 +24,22 @@ LIVENESS_KEY_PREFIX: Final = b"/kube-actors/alive/"
 its identity.
 """
 IN_STORE_PROCESS: Final = "store"
-"""A control plane is normally identified by its host and address. One that runs in the same process as the
-store uses this string instead.
-"""
+"""The ``place`` of a control plane that runs in the store's process."""
 _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
-    """The record with which a control plane registers itself.
-
-    - ``process``: identifies the control plane's OS process.
-    - ``predecessors``: the identities of the control planes that it replaced, newest first.
-    - ``nodes``: the indexes of its simulated nodes, as inclusive (first, last) ranges.
-    """
+    """The record with which a control plane registers itself."""
 
     identity: str
     place: str
+    """The host and listen address, or ``IN_STORE_PROCESS``."""
     process: str = ""
+    """Identifies the OS process."""
     predecessors: tuple[str, ...] = ()
+    """The identities of the control planes that this one replaced, newest first."""
     nodes: tuple[tuple[int, int], ...] = ()
+    """The numbers of the simulated nodes, as inclusive (first, last) ranges."""
 
     def assigned_node_indexes(self) -> list[int]:
         return [number for first, last in self.nodes for number in range(first, last + 1)]
@@ -74,18 +70,18 @@ def add_control_plane(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlaneRegistration, ...]:
-    """Returns the list of control planes with ``new`` added. ``before`` is the same control plane's
-    registration from before a restart, if any, and is removed. Stopped control planes without Nodes are also
-    removed.
+    """Returns ``table`` with ``new`` added. After a restart, ``new`` replaces the old registration
+    ``before``.
 
-    ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers assigned to
-    the existing Nodes.
+    ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers of the
+    existing Nodes.
     """
     others = []
     for each in table:
         kept = [
             number for number in each.assigned_node_indexes() if each.identity in alive or number in existing
         ]
+        # A stopped control plane stays only while it has Nodes.
         if each is not before and (kept or each.identity in alive):
             others.append(msgspec.structs.replace(each, nodes=compress_numbers_to_ranges(kept)))
     own = [] if before is None else before.assigned_node_indexes()
@@ -123,8 +119,8 @@ class ControlPlaneRegistry:
             found = await self._store.range(CONTROL_PLANES_KEY)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # If no control plane has ever registered, the store is new or comes from an earlier release.
-            # Ignore the existing Nodes in that case, so that this control plane can take them over.
+            # The first control plane to register takes over any existing Nodes. They may come from an earlier
+            # release.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes

@@ -62,8 +62,8 @@ class BodyReader:
     ) -> Any:
         """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object being replaced. An object that is already over a size limit can
-        still be updated, as long as it does not grow.
+        For an update, pass the old JSON as ``stored``. An oversized object is then accepted if it does not
+        grow.
         """
         mode = field_validation or serializer.WARN
         body = data

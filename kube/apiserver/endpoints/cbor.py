@@ -103,8 +103,8 @@ def _cbor_to_json(data: bytes) -> bytes:
 
 class _JsonTreeBuilder:
     def __init__(self) -> None:
-        # A rough limit on the number of values. A later check allows exactly MAX_VALUES in each of three
-        # parts: metadata, managedFields and the rest of the object.
+        # A rough limit: MAX_VALUES each for metadata, managedFields and the rest. The exact check comes
+        # later.
         self._values_left = 3 * MAX_VALUES
 
     def build(self, value: Any) -> Any:

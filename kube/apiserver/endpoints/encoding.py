@@ -48,8 +48,8 @@ _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _MAX_SPLITTABLE_KEY_LENGTH: Final = 100
-"""Large fields are converted to YAML in batches, unless their name is longer than this. YAML writes long keys
-in a different syntax.
+"""The longest field name whose value can be converted to YAML in batches. YAML has a different syntax for
+long keys.
 """
 _YAML_BATCH_BYTES: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
@@ -281,10 +281,7 @@ def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
 def _encode_protobuf_list(
     head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
-    """Yields a protobuf list in chunks. The list begins with its total size, so no bytes can be sent until
-    all items are encoded. The first chunks are therefore functions that encode a batch of items and return
-    b"".
-    """
+    """Yields a protobuf list in chunks."""
     made: dict[int, bytes] = {}
 
     def encode_batch(number: int, batch: Sequence[StoredObjectVersion]) -> bytes:
@@ -292,6 +289,7 @@ def _encode_protobuf_list(
         made[number] = b"".join(map(protobuf.encode_list_item, map(message, batch)))
         return b""
 
+    # The list begins with its total size, so encode all items first. These chunks send no bytes.
     for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_BATCH_BYTES)):
         yield partial(encode_batch, number, batch)
     before, after = protobuf.encode_list_prefix_and_suffix(head, sum(map(len, made.values())))

@@ -89,9 +89,7 @@ _NO_CREDENTIAL_HINT: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""A hint on how to get credentials. It goes in the error's details rather than its message, which must match
-upstream's exactly.
-"""
+"""A hint on how to get credentials."""
 
 
 class ExtensionServer(Protocol):
@@ -297,6 +295,7 @@ class FilterChain:
             return await inner(replace(exchange, user=user))
         except AuthorizationDeniedError as error:
             if user.username == ANONYMOUS and request.remote in _LOOPBACK:
+                # The message must match upstream's exactly, so put the hint in the details.
                 error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
             raise
 

@@ -51,11 +51,10 @@ class ImpersonationResult(Struct, frozen=True):
 
 
 class _ImpersonationMode(Struct, frozen=True):
-    """One way to authorize impersonation. ``name`` is a constrained impersonation mode (KEP-5284), or "" for
-    legacy impersonation.
-    """
+    """One way to authorize impersonation."""
 
     name: str
+    """A constrained impersonation mode (KEP-5284), or "" for legacy impersonation."""
     fits: Callable[[UserInfo, UserInfo], bool]
 
     @property
@@ -106,11 +105,7 @@ _CACHE_SIZE: Final = 10_000
 
 
 class Impersonator:
-    """Authorizes impersonation requests. It tries each impersonation mode (constrained or legacy) until one
-    allows the request, beginning with the mode that last worked for this user.
-
-    If all modes deny the request, the first mode's error is raised.
-    """
+    """Authorizes impersonation requests by trying each mode in turn. If all deny, raises the first error."""
 
     def __init__(self, authorizer: Authorizer, features: EnabledFeatureGates = LATEST) -> None:
         self._authorizer = authorizer
@@ -144,6 +139,7 @@ class Impersonator:
             return ImpersonationResult(user, "")
         caller, refusal = request.user, None
         last = self._last.get(caller.username)
+        # Begin with the mode that last worked for this user.
         for mode in _MODES if last is None else (last, *(mode for mode in _MODES if mode is not last)):
             if mode.fits(wanted, caller):
                 try:
@@ -162,8 +158,7 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    # Hide the values of the caller's `extra` attributes, so that all pods of a service account get the same
-    # authorization decision.
+    # Keep only the keys of `extra`. All pods of a service account then get the same decision.
     if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED_NODE_KEYS_EXTRA: tuple(sorted(caller.extra))})
     if mode.name:

@@ -71,7 +71,7 @@ def validate_and_default_options(
 
 
 def _with_watch_defaults(options: RequestOptions) -> RequestOptions:
-    """Defaults sendInitialEvents to true for a watch that allows bookmarks and has no specific resourceVersion."""
+    """Applies the default for a watch's sendInitialEvents."""
     is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
     if is_implied and options.allow_watch_bookmarks:
         return replace(options, send_initial_events=True, resource_version_match=NOT_OLDER_THAN)

@@ -20,19 +20,16 @@ from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, 
 
 
 class _DefaultClassPlugin:
-    """Sets the default StorageClass or IngressClass on an object that specifies no class.
-
-    Subclasses define these attributes:
-    - ``attribute``: the spec field that names the class.
-    - ``annotation``: the legacy annotation that names the class.
-    - ``marks``: the annotations that make a class the default.
-    """
+    """Sets the default StorageClass or IngressClass on an object that specifies no class."""
 
     operations = CREATE
     classes: Name
     attribute: str
+    """The spec field that names the class."""
     annotation: str
+    """The legacy annotation that names the class."""
     marks: tuple[str, ...]
+    """The annotations that make a class the default."""
 
     def __init__(self, stores: Stores) -> None:
         self._classes = CachedObjectReader(stores[self.classes])

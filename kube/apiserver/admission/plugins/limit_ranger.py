@@ -148,11 +148,11 @@ def _iter_min_max_violations(
 ) -> Iterator[str]:
     """Yields an error if a resource's request or limit violates a LimitRange minimum or maximum.
 
-    Pass the amounts as ``request=`` and ``limit=``. They are checked in the order passed, and it is also an
-    error if the one passed first lacks the resource.
+    Pass ``request=`` and ``limit=`` in the order in which to check them.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):
+        # The amount passed first is required. The second is optional.
         if name not in values and position == 0:
             yield f"{what}.  No {word} is specified"
             return

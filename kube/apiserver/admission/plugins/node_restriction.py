@@ -237,8 +237,8 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node may request certificates from this signer even if the pod has no
-        podCertificate volume for the signer.
+        """Returns whether the node has permission to use this signer for pods without a matching
+        podCertificate volume.
         """
         asked = Attributes(
             user=ctx.user,

@@ -25,11 +25,7 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 
 
 class TaintNodesByCondition:
-    """Adds the not-ready taint to new nodes. The node lifecycle controller removes the taint later.
-
-    Nodes that run in this process and are already Ready when created get no taint. This halves the startup
-    time of a cluster with thousands of nodes.
-    """
+    """Adds the not-ready taint to new nodes. The node lifecycle controller removes the taint later."""
 
     name = "TaintNodesByCondition"
     operations = CREATE
@@ -40,6 +36,8 @@ class TaintNodesByCondition:
         node: Node = ctx.object
         if has_taint(node.spec.taints, NOT_READY.key, NOT_READY.effect):
             return node
+        # Skip this process's own nodes if they start Ready. With thousands of nodes, startup is twice as
+        # fast.
         if ctx.user == NODE_REGISTRAR and is_node_ready(node):
             return node
         return replace(node, spec=replace(node.spec, taints=(*node.spec.taints, NOT_READY)))

@@ -85,7 +85,7 @@ class PodUnderCheck(Struct, frozen=True):
     spec: PodSpec
     minor: int
     relaxes_user_namespaces: bool = False
-    """Whether pods in a user namespace skip some checks. From version 1.35 on, they always do."""
+    """Whether pods in a user namespace skip some checks even before version 1.35."""
 
     def containers(self) -> Iterator[Container | EphemeralContainer]:
         yield from self.spec.init_containers

@@ -86,15 +86,14 @@ class ResourceQuotaAdmission:
                 ctx.undo.append(partial(self._refund_quota_usage, ctx, quota, delta, restricted))
 
     async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
-        """Returns the extended resource name of each DeviceClass. If the ResourceClaim being admitted was
-        generated for a pod's extended resources, also returns that pod's quota usage.
-        """
+        """Returns the information about extended resources that quota needs for a ResourceClaim."""
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
         if resources and (name := extended_resource_claim_pod_name(claim)):
             pod = await self._pods.get(ctx.namespace, name)
             if pod is not None and is_pod_extended_resource_claim(
                 claim, pod, await self._claims.list(ctx.namespace)
             ):
+                # The claim provides this pod's extended resources, which the pod is already charged for.
                 return ExtendedResourceInfo(resources, pod_usage(pod, ctx.now))
         return ExtendedResourceInfo(resources)
 

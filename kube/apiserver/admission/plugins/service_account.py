@@ -72,9 +72,7 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._rng = rng
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """A cached version of ``_apply_service_account``. Pods from one template therefore share one spec
-        object, and so have the same random name for their token volume.
-        """
+        """A cached version of ``_apply_service_account``."""
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
         pod: v1.Pod = ctx.object
@@ -87,6 +85,7 @@ class ServiceAccountAdmission:
         account = await self._accounts.get(ctx.namespace, name) or await self._wait_for_service_account(
             ctx, name
         )
+        # Pods from one template share the cached spec, including the token volume's random name.
         return replace(pod, spec=self._completed(spec, account))
 
     def _apply_service_account(self, spec: v1.PodSpec, account: v1.ServiceAccount) -> v1.PodSpec:

@@ -17,9 +17,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""A function that returns those of a pod's images for which neither a simulated behavior nor a host program
-is configured.
-"""
+"""A function that returns a pod's images that have no simulated behavior and no host program."""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

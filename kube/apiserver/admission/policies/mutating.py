@@ -76,7 +76,8 @@ class Dispatcher:
                 name, changed=changed, again=each.hook.policy.spec.reinvocation_policy == "IfNeeded"
             )
             is_patched |= ctx.object is not None and len(found) < len(each.hook.compiled.mutations)
-        if is_patched:  # unlike with webhooks, a policy's own patch can cause it to be reinvoked
+        # A policy can be reinvoked because of its own patch. A webhook cannot.
+        if is_patched:
             calls.require_reinvocation()
             calls.reinvocation.is_wanted = True
         calls.last = ctx.object

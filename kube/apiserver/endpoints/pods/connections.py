@@ -176,21 +176,21 @@ class PodConnectHandler:
 def _drop_disabled_websocket_protocol(
     request: HttpRequest, subresource: str, features: EnabledFeatureGates
 ) -> HttpResponse | None:
-    """Removes a WebSocket subprotocol from the request if its feature gate is off. If no subprotocol is left,
-    returns a 403 response, which makes kubectl fall back to SPDY.
-
-    From Kubernetes 1.36 on, nothing is removed, because kubelets support these subprotocols themselves.
+    """Removes a WebSocket subprotocol from the request if its feature gate is off. Returns a 403 response if
+    none is left.
     """
     if subresource == "portforward":
         protocol, is_on = "SPDY/3.1+portforward.k8s.io", "PortForwardWebsockets" in features
     else:
         protocol, is_on = "v5.channel.k8s.io", "TranslateStreamCloseWebsocketRequests" in features
+    # From Kubernetes 1.36 on, kubelets support these subprotocols themselves.
     if is_on or "1.36" in features:
         return None
     offered = [
         each.strip() for value in request.headers.getall(_SUBPROTOCOL, ()) for each in value.split(",")
     ]
     if offered == [protocol]:
+        # A 403 makes kubectl fall back to SPDY.
         return text_response(403, f"requested protocol(s) are not supported: [{protocol}]")
     if protocol in offered:
         request.headers[_SUBPROTOCOL] = ", ".join(each for each in offered if each != protocol)

@@ -56,13 +56,11 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 class RemoteKubelets:
     def __init__(self, nodes: ObjectLookup, trust: Callable[[], TlsConfig], dial: Dial | None = None) -> None:
-        """``trust`` is a callback that returns the current TLS settings for kubelet connections. ``dial`` is
-        a callback that connects to a node in a separate network, and returns None for a node outside that
-        network.
-        """
         self._dial_inside = dial
+        """Connects to a node in a separate network. Returns None for any other node."""
         self._nodes = nodes
         self._trust = trust
+        """Returns the current TLS settings for kubelet connections."""
         self._contexts = TlsContextCache()
         self.ports = RemotePodPortTunnels(self._kubelet_url, self._dial)
 
