@@ -36,13 +36,12 @@ class AddressPool:
         return self._size > 0
 
     def mark_allocated(self, addresses: Collection[str]) -> None:
-        """Marks addresses that an earlier process allocated as in use. Pass the newest address last, because
-        allocation continues from there.
-        """
+        """Marks addresses as in use, for example after a restart. Pass the newest address last."""
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:
             self._next = max(taken) + 1
             unused = [number for number in range(RESERVED, self._next) if number not in taken]
+            # Allocation continues after the newest address.
             self._free = [number for number in unused if number > taken[-1]]
             self._free += [number for number in unused if number < taken[-1]]
 

@@ -85,25 +85,22 @@ class PortMapping(msgspec.Struct, frozen=True):
 
 
 class PodSandboxConfig(msgspec.Struct, frozen=True):
-    """The configuration of a pod sandbox.
-
-    - ``attempt`` numbers a pod's sandboxes from 0.
-    - If ``log_directory`` is empty, the runtime stores container logs itself.
-    - If ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
-    - ``container_names`` (not in CRI) lets the simulated runtime validate the pod's ``annotations``. It is
-      empty if ``annotations`` is empty.
-    """
+    """The configuration of a pod sandbox."""
 
     name: str
     uid: str
     namespace: str
     attempt: int = 0
+    """Numbers a pod's sandboxes from 0."""
     hostname: str = ""
     labels: Mapping[str, str] = EMPTY_MAP
     annotations: Mapping[str, str] = EMPTY_MAP
     container_names: tuple[str, ...] = ()
+    """Lets the simulated runtime validate ``annotations``. Empty if there are none. Not part of CRI."""
     log_directory: str = ""
+    """If empty, the runtime stores container logs itself."""
     dns_config: DNSConfig | None = None
+    """If None, containers get the node's ``/etc/resolv.conf``."""
     port_mappings: tuple[PortMapping, ...] = ()
     linux: LinuxPodSandboxConfig = DEFAULT_POD
 

@@ -54,15 +54,14 @@ ip link set lo up
 """
 MACHINE_STOPPED_MESSAGE: Final = "the node's init process has exited, which stopped all of its containers"
 _SETUP_COMPLETE_FILE: Final = "run/machine-is-complete"
+# Some cgroup v1 hosts also mount an empty cgroup v2 hierarchy, which keeps crun from starting containers.
 _HIDE_CGROUP_V2_SCRIPT: Final = """
 if mountpoint -q /sys/fs/cgroup/unified; then
     umount /sys/fs/cgroup/unified || true  # root of a user namespace can only cover it
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""A script that hides /sys/fs/cgroup/unified under a tmpfs. Some cgroup v1 hosts have an empty cgroup v2
-hierarchy there, which keeps crun from starting containers.
-"""
+"""A script that hides /sys/fs/cgroup/unified under a tmpfs."""
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
 if [ ! -e cgroup.controllers ]; then
@@ -86,14 +85,12 @@ class NodeCommandError(RuntimeServiceError):
 
 
 class NodeLinuxNamespaces:
-    """The Linux namespaces of one node, also called its "machine". If the node's directory ``folder`` belongs
-    to a machine that is still running, that machine is reused.
+    """The Linux namespaces of one node, also called its "machine".
 
-    The machine stops when this process exits. If ``lasting`` is true, it runs until a later process calls
-    ``close``.
-
-    Without root, nodes on one network must share a user namespace, because network devices can't move between
-    user namespaces. Pass another node as ``within`` to join its user namespace.
+    - ``folder``: the node's directory. If its machine is still running, that machine is reused.
+    - ``lasting``: keep the machine running after this process exits, until a later process calls ``close``.
+    - ``within``: another machine, whose user namespace to join. Without root, all nodes on one network must
+      share a user namespace.
     """
 
     def __init__(
@@ -108,6 +105,7 @@ class NodeLinuxNamespaces:
         self.pid = 0
         """The PID of the init process, as seen from this process."""
         self._lasting = lasting
+        # Nodes share a user namespace, because network devices can't move from one to another.
         self._within = within
         self._init_connection: socket.socket | None = None
 

@@ -1,8 +1,9 @@
-"""The init process (PID 1) of a node's Linux namespaces (see ``kube.cri.machine``). It keeps the namespaces
-alive, and opens sockets in them for the clients of its Unix socket.
+"""The init process (PID 1) of a node's Linux namespaces (see ``kube.cri.machine``).
 
-On SIGTERM or SHUTDOWN_MESSAGE, it kills the node's other processes, removes the cgroups and exits. Without
-the ``lasting`` argument, it also does so when the last client disconnects.
+It keeps the namespaces alive. Clients connect to its Unix socket to have it open sockets inside the node.
+
+It shuts the node down on SIGTERM, on SHUTDOWN_MESSAGE, or when the last client disconnects. With the
+``lasting`` argument, it keeps running without clients.
 
 Arguments: the node name, the Unix socket path, the node's cgroup, and ``lasting`` or an empty string.
 """
@@ -52,8 +53,7 @@ def main() -> None:
     try:
         _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
-        # Keep the client connections open until the cleanup is done. Clients treat EOF as the signal that it
-        # has finished.
+        # Don't close ``connections`` yet. Clients take EOF to mean that this cleanup has finished.
         _stop_nested_node_init_processes()
         _kill_all_processes()
         remove_cgroups(cgroup)

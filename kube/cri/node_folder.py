@@ -14,13 +14,13 @@ _OWNER_PROCESS_FILE: Final = "process"
 
 
 class NodeDirectoryRoot:
-    """The directory that holds a subdirectory for each node. Pass a path as ``kept`` to preserve the files
-    across cluster restarts. By default, a temporary directory is used and deleted when the cluster stops.
-    """
+    """The directory that holds a subdirectory for each node."""
 
     def __init__(self, kept: Path | None = None) -> None:
         self.kept = None if kept is None else kept.absolute()
+        """The path of a directory that survives cluster restarts, if any."""
         self._temporary: Path | None = None
+        """The directory used if ``kept`` is None. It is deleted when the cluster stops."""
 
     def ensure_node_dir(self, node: str) -> Path:
         """Returns a node's directory, creating it if needed. Raises OSError."""

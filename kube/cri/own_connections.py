@@ -21,8 +21,7 @@ def is_connection_from_this_process(client: tuple[str, int], server: tuple[str, 
     """Returns whether this process has a socket that connects ``client`` to ``server``, which are (IPv4
     address, port) pairs.
     """
-    # Call libc directly, because a Python socket object would take ownership of the file descriptor and close
-    # it.
+    # Call libc directly. Wrapping a file descriptor in a Python socket would close the descriptor later.
     library = ctypes.CDLL(None)
     ends = (library.getsockname, _pack_address(client)), (library.getpeername, _pack_address(server))
 

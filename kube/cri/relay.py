@@ -73,8 +73,9 @@ class PodPortRelay:
         return host, number
 
     def forget_pod(self, pod_ip: str) -> None:
-        """Closes the listeners of a terminated pod, because another pod may get its IP. ``pod_ip`` is the
-        ``pod`` argument that ``get_local_address`` was given, or the pod's IP if there was none.
+        """Closes the listeners of a terminated pod, because another pod may get its IP.
+
+        If you passed ``pod`` to ``get_local_address``, pass that value instead of the IP.
         """
         for target in [each for each in self._servers if each.pod == pod_ip]:
             self._stop_listening(target)

@@ -20,9 +20,7 @@ from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS_TABLE_PATH: Final = "/secrets"
-"""The dashboard's own URL path for listing Secrets. The API server's list is not used, because its
-annotations may leak a Secret's data.
-"""
+"""The dashboard's own URL path for listing Secrets."""
 HIDDEN: Final = "(hidden)"
 MAX_DEPENDENTS: Final = 200
 
@@ -73,6 +71,7 @@ def listable_resources(table: ResourceTable) -> list[Resource]:
 def resource_list_url_path(resource: Resource) -> str:
     if resource.group:
         return f"/apis/{resource.group}/{resource.version}/{resource.plural}"
+    # Don't use the API server's list of Secrets. Its annotations may leak a Secret's data.
     return SECRETS_TABLE_PATH if resource.kind == "Secret" else f"/api/{resource.version}/{resource.plural}"
 
 

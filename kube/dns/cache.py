@@ -47,7 +47,8 @@ class Cache:
             ttls = [rrset.ttl for rrset in (*response.answer, *response.authority)]
             seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
             if question in self._responses:
-                del self._responses[question]  # overwriting the entry would not update the cache's total size
+                # Delete first, because the cache does not update its total size on an overwrite.
+                del self._responses[question]
             self._responses[question] = (
                 response,
                 now + seconds,

@@ -61,8 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # With port 0, TCP and UDP must share the port that the OS picks. Bind TCP first, because a free TCP
-        # port is more likely to be free for UDP than the reverse.
+        # With port 0, UDP must reuse the port that the OS picks for TCP. TCP goes first, because a port is
+        # less often taken for UDP than for TCP.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

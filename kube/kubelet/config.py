@@ -167,12 +167,12 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 yield f"pod_cidr: {error}"
 
 
+# A subclass, because a config field would let files, snapshots and API objects turn off monitoring.
 class AlwaysHealthyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
-    """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
-    changes. If it is listed in the cluster's ``nodes`` setting, its health is not monitored.
+    """The configuration of a simulated node that never fails.
 
-    This is a subclass, not a config field, so that files, snapshots and API objects can't turn off
-    monitoring.
+    The node sends a heartbeat only when its status changes. List it in the cluster's ``nodes`` setting to
+    turn off its health monitoring.
     """
 
 

@@ -106,7 +106,7 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        # EndpointSlice changes that are still recorded here turned out to need no sync
+        # Any EndpointSlice changes left in ``_triggers`` needed no sync.
         self._triggers.clear()
         for each in self._pending.values():
             each.set(0)

@@ -51,9 +51,8 @@ class ServicePort(msgspec.Struct, frozen=True):
 
     @property
     def uses_cluster_endpoints(self) -> bool:
-        """Whether this port needs the endpoints on other nodes. An external port always does, because clients
-        on this node are exempt from ``externalTrafficPolicy: Local``.
-        """
+        """Whether this port needs the endpoints on other nodes."""
+        # An external port always needs them: ``externalTrafficPolicy: Local`` exempts clients on this node.
         return not self.internal_local or self.is_external
 
     @property

@@ -20,8 +20,9 @@ class VirtualServer(msgspec.Struct, frozen=True):
     local: tuple[Address, ...] = ()
     """The endpoints to use if the traffic policy is Local. They are all on this node."""
     has_endpoints: bool = False
-    """Whether the Service port has an endpoint on any node. A connection that this node has no endpoint for
-    is dropped if this is true, and rejected otherwise.
+    """Whether the Service port has an endpoint on any node.
+
+    If this node has no endpoint to use, True drops the connection and False rejects it.
     """
     own_ips: tuple[str, ...] = ()
     """The IPs of the endpoints on this node that can receive the Service's traffic. They need hairpin rules."""
@@ -67,11 +68,9 @@ def _filter_usable_endpoints(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, .
 def _topology_hint_filter(
     endpoints: Sequence[Endpoint], node_name: str, zone: str
 ) -> Callable[[Endpoint], bool]:
-    """Returns an endpoint filter for topology-aware routing. Node hints take precedence over zone hints.
-
-    Hints are ignored if a ready endpoint lacks them, or if no hint names this node or its zone.
-    """
+    """Returns an endpoint filter for topology-aware routing."""
     ready = [each for each in endpoints if each.is_ready]
+    # Hints apply only if every ready endpoint has them, and at least one hint names this node or zone.
     if all(each.nodes for each in ready) and any(node_name in each.nodes for each in ready):
         return lambda each: node_name in each.nodes
     if all(each.zones for each in ready) and any(zone in each.zones for each in ready):

@@ -33,9 +33,8 @@ class BestNodeTracker:
         index, and ``before`` its old score.
         """
         rows = self._rows
-        # A node can join the best nodes only if its score rose and is at least the highest score. While
-        # ``restrict_to_nodes`` is in effect, the score need not rise, because the node may just have become
-        # eligible.
+        # A node whose score did not rise can't newly be among the best. The exception is after
+        # ``restrict_to_nodes`` (``_is_narrow``), when the node may just have become eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -44,8 +43,9 @@ class BestNodeTracker:
             self._rows = np.append(rows, row)
 
     def restrict_to_nodes(self, rows: Ints) -> None:
-        """Limits the choice of a node to the indexes in ``rows``, until ``clear_node_restriction`` is called.
-        ``rows`` must list the highest-scoring nodes on which the pod fits.
+        """Picks only among the node indexes in ``rows``, until ``clear_node_restriction`` is called.
+
+        Pass the highest-scoring nodes on which the pod fits.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 

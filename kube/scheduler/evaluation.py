@@ -41,9 +41,6 @@ class NodeFilterScoreResults:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """If PreFilter plugins limited the candidate nodes, the ``only`` argument holds the sorted indexes of
-        the candidates, and ``narrowing`` holds the names of those plugins.
-        """
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure
@@ -51,7 +48,9 @@ class NodeFilterScoreResults:
         self.pod = pod
         self.state = state
         self._only = only
+        """The sorted indexes of the candidate nodes, if PreFilter plugins limited them."""
         self._narrowing = narrowing
+        """The names of the PreFilter plugins that limited the candidates."""
         self._is_stale = False
         """Whether ``feasible`` and ``total`` are out of date."""
         self._reasons: Diagnosis | None = None
@@ -136,16 +135,15 @@ class NodeFilterScoreResults:
     # Evaluating all nodes
 
     def _evaluate_all_nodes(self) -> None:
-        """Re-evaluates all nodes. Only the filter and score plugins that depend on already assigned pods run again."""
+        """Re-evaluates all nodes, skipping the plugins that don't depend on assigned pods."""
         self._row_fits = fits = self._static_fits.copy()
         self._exclude_rejected_nodes(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes, so that filters such as inter-pod affinity need to check only
-        those. It is None if a node's score depends on which other nodes are feasible.
-        """
+        """Tracks the highest-scoring nodes. Filters such as inter-pod affinity then check only those."""
+        # Tracking works only if a node's score does not depend on which other nodes are feasible.
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
             self._answers = NodeScoreCache(
@@ -242,8 +240,8 @@ class NodeFilterScoreResults:
     def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
         """Re-evaluates the node at index ``row``. Returns whether all nodes' total scores must be recomputed.
 
-        If ``reaches_far`` is true, the filters that count pods across nodes are skipped, and the caller must
-        rerun them on all nodes.
+        Set ``reaches_far`` if the change affects other nodes. The filters that count pods are then
+        skipped, and the caller must rerun them on all nodes.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

@@ -40,8 +40,7 @@ class ExtenderSchedulingCycle:
     ) -> PlacementResult | RejectionResult:
         """Schedules a pod, consulting the scheduler extenders. Raises ExtenderError.
 
-        The ``prepare`` callback must add all nominated pods of equal or higher priority to the scheduler
-        cache.
+        ``prepare`` must reserve space in the scheduler cache for nominated pods of equal or higher priority.
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns

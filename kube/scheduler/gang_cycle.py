@@ -154,9 +154,8 @@ class GangSchedulingCycle:
 
         def try_scheduling_group() -> tuple[list[tuple[Pod, PlacementResult]], str]:
             tried = self._try_schedule_gang_members(waiting)
-            self._nominations.assume_nominations_pod_must_respect(
-                pod
-            )  # add the nominated pods back to the cache, in case the attempt removed them
+            # The attempt may have removed the nominated pods from the cache, so add them back.
+            self._nominations.assume_nominations_pod_must_respect(pod)
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -177,8 +176,8 @@ class GangSchedulingCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # the result of a user's plugin is untyped
-        # Preemption failed. Put the pods' earlier nominations back, because the failure handler only clears a
-        # pod's nominatedNodeName if it finds the nomination.
+        # Preemption failed, so restore the earlier nominations. Without a nomination, the failure handler
+        # would not clear the pod's nominatedNodeName.
         self._nominate(waiting, held)
         return None
 

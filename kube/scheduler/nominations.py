@@ -41,8 +41,8 @@ class Nominations:
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """The minimum priority that a nominated pod needs to be counted in the scheduler cache, or None for
-        no minimum.
+        """Only nominated pods with at least this priority count in the scheduler cache. None means that all
+        count.
         """
         self._own = ""
         """The UID of the pod being scheduled, if it has a nominated node. The space reserved for it is
@@ -110,11 +110,10 @@ class Nominations:
             self._assume_nominations_from_priority(max(self._by_priority) + 1)
 
     def _restore_last_pod_own_nomination(self) -> None:
-        """Undoes the removal of a pod's own node nomination, which was taken out of the cache while that pod
-        was being scheduled.
+        """Puts the nomination of the last scheduled pod back into the cache, if its priority is high enough.
 
-        Call this before ``_assume_nominations_from_priority``, which expects nominations of equal priority to
-        be added and removed together.
+        Call this before ``_assume_nominations_from_priority``. That method expects nominations of equal
+        priority to be all in the cache or all out.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]

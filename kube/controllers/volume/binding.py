@@ -188,11 +188,7 @@ def _next_action_for_bound_pvc(
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-    """Returns the volume's next phase. ``claim`` is the PVC in its claimRef, or None if that PVC was deleted.
-
-    If the PVC is bound to another volume, this volume becomes Available again. The exception is a dynamically
-    provisioned volume with the Delete policy, which becomes Released.
-    """
+    """Returns the volume's next phase. ``claim`` is the PVC in its claimRef, or None if the PVC is gone."""
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:
         return AVAILABLE
@@ -202,6 +198,7 @@ def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | N
         return PENDING
     if claim.spec.volume_name == volume.metadata.name:
         return BOUND
+    # The PVC is bound to another volume, so it does not need this one.
     provisioned = PROVISIONED_BY in volume.metadata.annotations
     return RELEASED if provisioned and volume.spec.persistent_volume_reclaim_policy == "Delete" else AVAILABLE
 

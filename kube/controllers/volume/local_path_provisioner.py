@@ -218,9 +218,8 @@ def _queue_keys_for_released_volume(
 
 
 def _queue_key_to_install_default_class(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
-    """Returns the work queue key "" when the ``default`` namespace is first seen, which happens once at
-    startup. Reconciling that key installs the default StorageClass.
-    """
+    """Returns the work queue key "", which makes ``reconcile`` install the default StorageClass."""
+    # The ``default`` namespace is first seen at startup, so the key is queued only once.
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 
 

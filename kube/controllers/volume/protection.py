@@ -138,14 +138,11 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the PVC mounted for the pod. Any scheduled pod that uses the PVC
-    counts, even a terminated one.
-
-    An ephemeral PVC counts only for the pod that owns it, and only until that pod is deleted and its
-    containers have stopped.
-    """
+    """Returns whether a kubelet may have the PVC mounted for the pod."""
+    # Even a terminated pod counts, if it was scheduled.
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name
+        # Only its owner can mount an ephemeral PVC, and only until the owner is deleted and has stopped.
         and not (is_ephemeral and (have_containers_stopped(pod) or not is_controlled_by(claim, pod)))
         for name, is_ephemeral in iter_pod_pvcs(pod)
     )

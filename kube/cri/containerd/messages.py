@@ -83,8 +83,8 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        # Replace invalid UTF-8, because containerd must encode some strings (environment variables) as JSON.
         case str():
+            # containerd writes environment variables to JSON, which needs valid UTF-8. Replace other bytes.
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
             )
@@ -122,8 +122,9 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
-    """Maps protobuf field paths to the field names of the Struct ``kind``. The path ``(1, 2)`` means field 2
-    of the message in field 1. The paths of enclosing messages map to "".
+    """Maps protobuf field paths to the field names of the Struct ``kind``.
+
+    If ``name`` is field 2 of the message in field 1, the result is ``{(1,): "", (1, 2): "name"}``.
     """
     plan: dict[Path, str] = {}
     for name, _, paths in _field_specs(kind):

@@ -72,10 +72,9 @@ class CRIRuntime:
         self._events = ContainerEvents(client, clock)
         self.name = ""
         self.version = ""
+        # containerd 1.x silently ignores requests for recursive read-only mounts and user namespaces.
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers and their features. containerd 1.x reports none, and silently ignores requests
-        for recursive read-only mounts and user namespaces.
-        """
+        """The runtime handlers and their features. containerd 1.x reports no handlers."""
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""
         self.sandboxes: dict[str, str] = {}

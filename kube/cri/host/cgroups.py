@@ -25,19 +25,17 @@ def is_cgroup_v2() -> bool:
 
 
 def require_cgroup_controllers() -> None:
-    """Raises UnsupportedHostError if cgroups can't limit CPU and memory.
-
-    The check only reads files, because a test container is risky when this process itself runs in a
-    container. A failed test would switch the outer container's cgroup to threaded mode, disabling its memory
-    limits for good.
-    """
+    """Raises UnsupportedHostError if cgroups can't limit CPU and memory."""
+    # Only read files here, and don't start a test container. This process may itself run in a container. A
+    # failed test would switch that container's cgroup to threaded mode, which disables memory limits for
+    # good.
     if is_cgroup_v2():
         folders = dict.fromkeys(_read_cgroup_file_words("cgroup.controllers"), ROOT)
     else:
         folders = {
             name: ROOT / name for name in _REQUIRED_CONTROLLERS if (ROOT / name / "cgroup.procs").exists()
         }
-    # cgroup.type exists in a container's root cgroup, but not in the host's.
+    # Detect whether this process runs in a container. The host's root cgroup has no cgroup.type file.
     is_nested = (ROOT / "cgroup.type").exists()
     if absent := [name for name in _REQUIRED_CONTROLLERS if name not in folders]:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"

@@ -43,8 +43,9 @@ def find_missing_programs(*names: str, path: str = "") -> list[str]:
 
 
 def require_host_executables(lacking: Sequence[str]) -> None:
-    """Raises UnsupportedHostError if this host is missing a program that every node needs, or if ``lacking``
-    is not empty. ``lacking`` lists other programs that the caller found to be missing.
+    """Raises UnsupportedHostError if this host is missing a program that nodes need.
+
+    ``lacking`` names programs that the caller already knows to be missing.
     """
     if names := [
         *lacking,

@@ -1,5 +1,6 @@
-"""Support for the user namespace of rootless containers. Inside it, the current user is root, and all other
-UIDs come from the user's range in /etc/subuid.
+"""Support for the user namespace of rootless containers.
+
+In that namespace, the current user is root. All other UIDs come from the user's range in /etc/subuid.
 """
 
 import getpass
@@ -15,13 +16,10 @@ _SETTINGS: Final = Path("/proc/sys")
 _USERNS_SYSCTLS: Final = (
     ("user.max_user_namespaces", "0", "15000"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
+    # On since Ubuntu 23.10. Users can still create a namespace, but get no capabilities in it.
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
 )
-"""The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows).
-
-The AppArmor sysctl (on since Ubuntu 23.10) lets users create a namespace, but gives them no capabilities
-there.
-"""
+"""The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows)."""
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _SUBORDINATE_ID_COUNT: Final = 65536
 _FIRST_SUBORDINATE_ID: Final = 100_000

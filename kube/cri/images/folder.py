@@ -110,8 +110,8 @@ class ImageDirectory:
             record = self.load_records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
-                # This file needs no fsync. A power failure also ends the container that uses these layers.
                 hold = self.root / "holds" / quote(name, safe="")
+                # Skip fsync. After a power failure, no container is left to need these layers.
                 _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
 
@@ -180,14 +180,13 @@ class ImageDirectory:
 
     @contextmanager
     def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """Yields the path to download a compressed layer to. All processes use the same path, so that one can
-        resume another's download. If another download has locked that path, yields a path in ``workspace``
-        instead.
-        """
+        """Yields the path to download a compressed layer to."""
+        # All processes use the same path, so that one can resume another's download.
         path = self.root / "downloads" / layer_name_from_diff_id(digest)
         try:
             lock = _lock_file(path)
         except BlockingIOError:
+            # Another download is using the shared path.
             yield workspace / path.name
             return
         with lock:

@@ -108,12 +108,12 @@ class ImageInstaller:
                 await delete_directories([workspace])
 
     async def _add_layer_fixing_dir_permissions(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Adds a top layer that restores the owners and modes of directories. This is needed if a layer
-        contains files but no entry for their directory (see inherit.py). Returns False if the image needs no
-        such layer.
+        """Adds a top layer that restores the owners and modes of directories. Returns False if the image
+        needs no such layer.
         """
         if self._folder.has_layer(top.name):
             return True
+        # The fix is needed only if a layer has, say, ``a/file`` but no entry for ``a`` (see inherit.py).
         if not any(map(self._folder.layer_omits_parent_dir_entries, layers[1:])):
             return False
         found = [self._folder.layer_path(layer).parent for layer in reversed(layers)]

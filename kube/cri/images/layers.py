@@ -1,6 +1,4 @@
-"""Unpacks and deletes image layers in subprocesses. Without root, each subprocess gets a user namespace, so
-that it can handle files with any owner.
-"""
+"""Unpacks and deletes image layers in subprocesses."""
 
 import json
 import os
@@ -74,6 +72,7 @@ def _build_python_module_command(name: str) -> tuple[str, ...]:
 
 async def _run_command(*command: str, stdin: IO[bytes] | None = None) -> bytes:
     """Runs a command and returns its stdout. On failure, raises ImageError with the last line of stderr."""
+    # Without root, the subprocess needs a user namespace to handle files of any owner.
     prefix = ("unshare", *UNSHARE_USER_OPTIONS, "--") if sys.platform != "win32" and os.geteuid() else ()
     process = await create_subprocess_exec(*prefix, *command, stdin=stdin, stdout=PIPE, stderr=PIPE)
     output, errors = await communicate_or_kill(process)

@@ -147,7 +147,7 @@ class RegistryHTTPClient:
             if form is not None and (
                 response.status < 307 or get_url_origin(following) != get_url_origin(url)
             ):
-                # don't send the POST body again, because it contains a refresh token
+                # Drop the POST body. It holds a refresh token, which must not reach another origin.
                 method, form = "GET", None
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")

@@ -215,7 +215,7 @@ class LayerExtractor:
         """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
         if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
-        # resolve symlinks, whose target directory may be missing from this layer
+        # The path may be a symlink to a directory that this layer does not have yet.
         path = os.path.realpath(path)
         parts = path.split("/")
         for end in range(2, len(parts) + 1):

@@ -40,8 +40,8 @@ _CHAINS: Final = {
         ),
         "type nat hook postrouting priority 100;",
     ),
-    # Drop external packets addressed to 127.0.0.0/8. Host ports need the route_localnet sysctl, which would
-    # let these packets in.
+    # Host ports need the route_localnet sysctl. That sysctl also lets other hosts reach 127.0.0.0/8, so drop
+    # their packets.
     "input": Chain(
         ('iifname != "lo" ip daddr 127.0.0.0/8 ct state new,invalid drop',),
         "type filter hook input priority 0;",

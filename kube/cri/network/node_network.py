@@ -35,12 +35,7 @@ _LOG: Final = get_logger(__name__)
 class NodeNetwork:
     """Connects nodes through a separate network namespace, which acts as their router.
 
-    If this process is not root, create each node's ``NodeLinuxNamespaces`` inside that namespace by passing
-    ``within=network.router``.
-
-    - ``cidrs``: one node CIDR per IP family.
-    - ``other_cidrs``: the pod and Service CIDRs, whose traffic also stays in the cluster.
-    - ``node_ips``: fixed IPs, for a single node only.
+    Without root, pass ``within=network.router`` to each node's ``NodeLinuxNamespaces``.
     """
 
     def __init__(
@@ -57,8 +52,11 @@ class NodeNetwork:
         self.addresses = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
         """The IPs at which nodes and pods reach this process."""
         self._cidrs = tuple(cidrs)
+        """One node CIDR per IP family."""
         self._other_cidrs = tuple(other_cidrs)
+        """The pod and Service CIDRs, whose traffic also stays in the cluster."""
         self._node_ips = node_ips
+        """Fixed IPs, for a network with a single node."""
         self._lock = asyncio.Lock()
         self._nodes: list[NodeLinuxNamespaces] = []
         self._sockets: list[socket.socket] = []
@@ -143,11 +141,9 @@ class NodeNetwork:
         return _LOOPBACK_NAMESERVER_PATTERN.sub(f"nameserver {self.addresses[0]}", text)
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
-        """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
-        address or no local node is running. Raises OSError or NodeCommandError.
+        """Connects to a node, which may belong to another process. Raises OSError or NodeCommandError.
 
-        The connection is made from a local node's network namespace. The ``router`` namespace can't be used:
-        it has the same IP in every process, so replies would reach the wrong process.
+        Returns None if ``ip`` is not a node address, or if no local node is running.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:
@@ -156,6 +152,8 @@ class NodeNetwork:
             return None
         if node is None or not is_here:
             return None
+        # Connect from a local node, not from the router. Every process's router has the same IP, so replies
+        # would reach the wrong process.
         made = await node.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
         try:
             await asyncio.get_running_loop().sock_connect(made, (ip, port))

@@ -26,6 +26,8 @@ from kube.cri.network.packets import (
 DEVICE: Final = "outside"
 _VETH_PEER_NAME: Final = "process"
 _MAC_ADDRESS: Final = "0a:58:00:00:00:01"
+# With ARP on, packets would be addressed to the veth peer's MAC address. The kernel would then accept them
+# and route them a second time. So the script sets ``arp off``.
 DEFAULT_ROUTE_SCRIPT: Final = f"""\
 ip link show {DEVICE} >/dev/null 2>&1 || ip -force -batch - <<END || true  # IPv6 can be off
 link add {DEVICE} address {_MAC_ADDRESS} mtu 65535 gso_max_segs 1 type veth peer name {_VETH_PEER_NAME} mtu 65535
@@ -35,12 +37,7 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script that points the default route at a veth pair, from which this process reads outbound
-packets.
-
-ARP is off, so that the packets are not addressed to the MAC address of the veth peer. If they were, the
-kernel would accept them there and route them a second time.
-"""
+"""A shell script that points the default route at a veth pair. This process reads outbound packets there."""
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""
 IP_ETHER_TYPES: Final = (0x0800, 0x86DD)

@@ -16,10 +16,11 @@ _HOP_LIMIT: Final = 64
 
 
 class PacketAddress(NamedTuple):
-    """An IP and port. For ICMP, the sender's ``port`` is the echo identifier, and the receiver's is 0."""
+    """An IP and a port."""
 
     ip: str
     port: int
+    """ICMP has no ports. There, the sender uses the echo identifier, and the receiver uses 0."""
 
 
 class Packet(NamedTuple):

@@ -35,11 +35,7 @@ _FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = {
     "egress": ("saddr", -1),
     "ingress": ("daddr", 0),
 }
-"""For each traffic direction, the packet field that holds the local pod's IP, and the priority of the
-nftables chain.
-
-Each direction has its own base chain. A packet that one base chain accepts must still pass the other.
-"""
+"""Maps each direction to (packet field with the local pod's IP, nftables chain priority)."""
 _MAX_CHAIN_NAME_LENGTH: Final = 200
 """The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""
 
@@ -159,6 +155,7 @@ class NetworkPolicyTableBuilder:
                     f"{ADDRESS_TYPES[family]} : verdict", verdicts.get((direction, family), EMPTY_MAP)
                 )
                 rules.append(f"{family} {side} vmap @{name}")
+            # Use one base chain per direction. A packet that egress accepts must then still pass ingress.
             chains[direction] = Chain(tuple(rules), f"type filter hook forward priority {priority};")
         return Table(sets, chains)
 

@@ -58,12 +58,11 @@ def to_network_policy_pod_info(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPo
 
 
 class PeerIPSet(msgspec.Struct, frozen=True):
-    """The IPs of the pods that a NetworkPolicy peer selects. The pods come from the named ``namespace``. If
-    that field is empty, they come from all namespaces that match the ``namespaces`` selector.
-    """
+    """The IPs of the pods that a NetworkPolicy peer selects."""
 
     family: Family
     namespace: str
+    """The pods' namespace, or "" for all namespaces that match the ``namespaces`` selector."""
     namespaces: Selector
     pods: Selector
 

@@ -25,6 +25,8 @@ MAX_VNI: Final = (1 << 24) - 1
 _TUNNEL_ENDPOINT_PATTERN: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
 DEVICE: Final = "hosts"
 """The name of the network interface that carries packets to other hosts."""
+# A packet from the same host still carries the route that its sender cached. Crossing a bridge makes the
+# kernel look the route up again.
 _BRIDGE_SETUP_COMMANDS: Final = """\
 link add switch type bridge
 link add {device} address {hardware} mtu {mtu} type veth peer name port mtu {mtu}
@@ -33,14 +35,10 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""``ip`` commands that attach the VXLAN interface to a bridge. The bridge makes the kernel look up a new
-route for each received packet. Without it, a packet from the same host would keep the route cached by its
-sender.
-"""
+"""``ip`` commands that attach the VXLAN interface to a bridge."""
+# After a restart, a node may briefly have a direct route too. A high metric lets the direct route win.
 _TUNNEL_ROUTE_METRIC: Final = 2000
-"""The metric of VXLAN tunnel routes. It is high so that a direct route wins if a node has both, which can
-happen briefly after a restart.
-"""
+"""The metric of VXLAN tunnel routes."""
 _MTU: Final = 1500
 """The MTU of pod and node links."""
 _VXLAN_OVERHEAD_BYTES: Final = {4: 50, 6: 70}
@@ -112,8 +110,7 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_TUNNEL_ROUTE_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        # Also add a lower-priority "unreachable" route for each CIDR. It takes over if the route through the
-        # tunnel is deleted.
+        # Add an "unreachable" route as a fallback, in case the tunnel route is deleted.
         changes += map(unreachable_route_command, routes)
         await self._run_network_commands_in_batch("ip", changes)
         with suppress(NodeCommandError):  # some entries may already be deleted

@@ -118,11 +118,9 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """Kills the container with SIGKILL.
-
-        If the container has its own PID namespace, killing PID 1 ends all of its processes. If it shares a
-        PID namespace and has a cgroup, every process in that cgroup is killed.
-        """
+        """Kills the container with SIGKILL."""
+        # In a private PID namespace, killing PID 1 ends all processes. In a shared one, kill the whole
+        # cgroup.
         everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)
 

@@ -1,5 +1,6 @@
-"""Finds the host's mounted disks other than ``/``, for containers that run on the host's files
-(``--host-image``). Does no I/O.
+"""Finds the host's extra disks, such as a separate ``/home``. Does no I/O.
+
+Containers need them to run on the host's files (``--host-image``).
 """
 
 from typing import Final

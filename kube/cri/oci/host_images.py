@@ -43,11 +43,7 @@ class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
 
 
 class HostImageService:
-    """An image service that uses the host's file system in place of the images that match ``rules``.
-
-    An image is exempt if the ``has_program`` callback returns true for it. Exempt and unmatched images are
-    delegated to the image service ``others``.
-    """
+    """An image service that uses the host's file system in place of the images that match ``rules``."""
 
     def __init__(
         self,
@@ -57,7 +53,9 @@ class HostImageService:
     ) -> None:
         self._rules = rules
         self._others = others
+        """The image service for all other images."""
         self._has_program = has_program
+        """If this returns true for an image, ``rules`` do not apply to that image."""
         self._environment = tuple(
             f"{name}={value}" for name, value in host_image_environment(os.environ).items()
         )
@@ -98,11 +96,10 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a container that uses the host's file system. The user's active
-    virtualenv is preferred to this process's, which may be a private one created by pipx.
-    """
+    """Returns the environment variables for a container that uses the host's file system."""
     variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)
+    # Prefer the user's active virtualenv. This process may run in a private one that pipx created.
     if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
         variables["VIRTUAL_ENV"] = virtual
     elif site.ENABLE_USER_SITE:

@@ -79,7 +79,8 @@ class _RootfsBuilder:
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # crun and runc would leave the nested mounts writable
+        if self._plan["readonly"]:
+            # crun and runc make only the root mount read-only, not the mounts below it.
             for place in self._overlays:
                 _remount_read_only(place)
         _call_libc(
@@ -110,7 +111,8 @@ class _RootfsBuilder:
         try:
             self._mount_overlay(path)
         except OSError:
-            if not inner:  # no nested mounts, so the overlay failed because of the file system type
+            # An overlay fails on a directory with nested mounts, or on an unsupported file system type.
+            if not inner:
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():

@@ -37,16 +37,12 @@ def resolve_seccomp_profile(
 
 
 def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR_PROFILES_FILE) -> str:
-    """Returns the name of a container's AppArmor profile, or "" for none. ``known`` is the file in which the
-    kernel lists the loaded profiles. Raises RuntimeServiceError.
-
-    This runtime loads no profiles itself. Its default is a profile that another container runtime on the host
-    has loaded.
-    """
+    """Returns the name of a container's AppArmor profile, or "" for none. Raises RuntimeServiceError."""
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:
         return ""
     try:
+        # The kernel lists the loaded profiles in the file ``known``.
         names = {line.rpartition(" (")[0] for line in known.read_text().splitlines()}
     except OSError:
         if wanted is None:
@@ -59,6 +55,7 @@ def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPAR
         return name
     if context.privileged:
         return ""
+    # This runtime loads no profiles itself, so borrow the default of containerd, CRI-O or Docker.
     default = next((name for name in _DEFAULT_APPARMOR_PROFILES if name in names), "")
     if wanted is not None and not default:
         raise RuntimeServiceError(f"apparmor profile not found {_DEFAULT_APPARMOR_PROFILES[0]}")

@@ -22,11 +22,10 @@ _SHELL_ASSIGNMENT_PATTERN: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_shell_for_non_utf8_bytes(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps an OCI process spec in a shell command that restores the non-UTF-8 bytes in its arguments and
-    environment.
-
-    Returns the spec unchanged if an environment variable has a name that a shell might drop, such as ``a.b``.
+    """Wraps an OCI process spec in a shell command. The shell restores the non-UTF-8 bytes in the arguments
+    and the environment.
     """
+    # A shell might drop a variable with a name like ``a.b``, so don't wrap such a spec.
     if not all(_SHELL_ASSIGNMENT_PATTERN.match(each) for each in process["env"]):
         return process
     exports = "".join(

@@ -19,10 +19,10 @@ from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
 
+# Force the old mount system call. The new one (util-linux 2.39+) limits ``lowerdir`` to 256 bytes, which is
+# only 53 layers.
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 selects the old mount system call, because the
-new one (util-linux 2.39+) limits ``lowerdir`` to 256 bytes, or 53 layers.
-"""
+"""The command that mounts an overlay."""
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
 cd "$0"
@@ -45,6 +45,8 @@ mkdir work
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work ../rootfs
 umount -l "$PWD"  # the overlay keeps it
 """
+# ``mount --rbind`` also copies the mounts of other containers (``$others``). The script unmounts these
+# copies, or each new container would double the number of mounts.
 _MOUNT_HOST_ROOT_ROOTLESS: Final = """
 mount -t tmpfs written .
 mount -t tmpfs -o mode=755 root ../rootfs
@@ -74,11 +76,8 @@ umount -l "$PWD"
 """A script that builds a container's root file system from the host's files, with one overlay per top-level
 directory.
 
-A directory that contains mounts can't be overlaid in a user namespace, so it is bind-mounted instead. Writes
-to such a directory change the host's files.
-
-The bind mounts also bring along other containers' root file systems. The script unmounts those, because each
-new container would otherwise double the number of mounts.
+Warning: writes to a directory with nested mounts change the host's files. A user namespace can't overlay such
+a directory, so the script bind-mounts it.
 """
 
 
@@ -102,9 +101,8 @@ async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Seque
 
 
 def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
-    """Returns ``,userxattr`` if overlayfs runs in a user namespace, and otherwise "". In a user namespace,
-    image layers keep their overlayfs metadata in ``user.*`` extended attributes.
-    """
+    """Returns the extra mount option that overlayfs needs on this node, or ""."""
+    # In a user namespace, overlayfs keeps its metadata in ``user.*`` extended attributes.
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
 

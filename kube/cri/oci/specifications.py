@@ -18,19 +18,18 @@ SPECS_DIR: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL_SPEC_FILE: Final = "original.json"
-"""If a container's process spec has non-UTF-8 bytes, config.json gets a rewritten version and this file keeps
-the original.
-"""
+"""The file that keeps the unchanged process spec, if the spec has non-UTF-8 bytes."""
 
 
 def write_oci_spec(
     machine: NodeLinuxNamespaces, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
-    """Writes a spec to the file ``name`` on the node's tmpfs, and makes ``link`` a symlink to it. Returns the
-    file's host path. Raises OSError.
+    """Writes a spec to the node's tmpfs and returns the file's host path. Raises OSError.
 
-    ``content`` is a process spec, or a full OCI spec if the name is ``config.json``. The container's root
-    file system must already be mounted.
+    - ``name``: the file name. ``config.json`` holds a full OCI spec, and any other file a process spec.
+    - ``link``: where to create a symlink to the file.
+
+    Mount the container's root file system first.
     """
     inside = SPECS_DIR / container_id / name
     file = machine.to_host_path(inside)
@@ -38,6 +37,7 @@ def write_oci_spec(
     try:
         file.write_bytes(msgspec.json.encode(content))
     except UnicodeEncodeError:
+        # config.json gets a rewritten spec, so keep the original too.
         if name == CONFIG:
             file.with_name(_ORIGINAL_SPEC_FILE).write_text(json.dumps(content["process"]), "ascii")
         bundle = next(each for each in link.resolve().parents if each.name == container_id)

@@ -148,7 +148,8 @@ async def _relay_conmon_socket(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # otherwise write_input would see EOF and close the container's stdin at once
+        # Without stdin, ``write_input`` would read EOF at once and close the container's stdin.
+        if terminal.has_stdin:
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(forward_resizes(), name="size")

@@ -33,8 +33,8 @@ def resolve_container_user(
         )
     groups = {gid, *context.supplemental_groups}
     if name and context.supplemental_groups_policy is SupplementalGroupsPolicy.MERGE:
-        # Skip the group named after the user, which is normally the primary group. If runAsGroup replaces
-        # that group, the process must not keep it.
+        # For the user "app", skip the group "app". That group is normally the primary group, and the process
+        # must lose it if runAsGroup sets another.
         others = (fields for fields in _parse_passwd_or_group_lines(group, 4) if fields[0] != name)
         groups.update(int(fields[2]) for fields in others if name in fields[3].split(","))
     return LinuxContainerUser(uid, gid, tuple(sorted(groups)))

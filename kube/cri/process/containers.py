@@ -28,9 +28,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The mounts that the kubelet itself adds, which keep their paths in the container. All other volumes are
-mounted at a different path than requested, so that they can't cover up a program from the host.
-"""
+"""The mounts that the kubelet itself adds. Only these keep their paths in the container."""
 
 
 class HostProgramContainerManager(ContainerManager):
@@ -95,12 +93,12 @@ class HostProgramContainerManager(ContainerManager):
     def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """Returns the OCI process spec for an exec command, such as a probe. The command would run a program
-        from the host, so this raises RuntimeServiceError unless the cluster's configuration allows that
-        program.
+        """Returns the OCI process spec for an exec command, such as a probe. Raises RuntimeServiceError if
+        the cluster's configuration does not allow the command.
         """
         if self.get_container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
             return super().build_exec_spec(container_id, command, terminal=terminal)
+        # The command would run a program from the host, so it needs the cluster owner's permission.
         program = command[0]
         names = (program, shutil.which(program) or program)
         if all(self._programs.find_image_rule(f"{HOST}{name}") is None for name in names):
@@ -124,9 +122,11 @@ def build_program_config(
     folder: str,
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """Returns a container config that runs a program from the host instead of the image's command. ``files``
-    are the mounts of single files, which must keep their file names. Does no I/O.
+    """Returns a container config that runs a program from the host instead of the image's command.
+
+    ``files`` lists the mounts that are single files. Each keeps its file name.
     """
+    # Move the pod's volumes to other paths, so that they can't cover up a program from the host.
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"
         if mount in files

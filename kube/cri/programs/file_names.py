@@ -16,8 +16,8 @@ def is_renamed_file_mount(mount: Mount) -> bool:
 
 
 def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
-    """Creates symlinks so that each mounted file has the same name on the host as in the container. Returns
-    the config with the new host paths. Raises OSError.
+    """Gives each mounted file a symlink with the file name that the container expects. Returns the config
+    with the symlinks as host paths. Raises OSError.
     """
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):

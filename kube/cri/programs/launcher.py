@@ -21,7 +21,7 @@ _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 
 def main() -> None:
     empty, account, *program = sys.argv[1:]
-    # without the service account mount, the program can still authenticate with $KUBECONFIG
+    # Ignore a failed mount, because the program can still authenticate with $KUBECONFIG.
     with suppress(OSError):
         _enter_new_mount_namespace()
         _mount_service_account(Path(empty), account)

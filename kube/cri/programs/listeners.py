@@ -1,7 +1,8 @@
-"""Checks that a host port belongs to a pod's program before connections are forwarded to it. Otherwise,
-cluster users could reach any service on the host.
+"""Checks whether a pod's program is the one that listens on a host port.
 
-The check works only on Linux. Elsewhere, only ports that the cluster assigned to the program are forwarded.
+Without this check, cluster users could forward connections to any service on the host.
+
+The check needs Linux. Other systems forward only the ports that the cluster assigned to the program.
 """
 
 from collections.abc import Iterator

@@ -61,8 +61,9 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Callbacks for code that starts a pod's process itself instead of leaving that to the runtime. ``kube
-    shake`` uses them to start the operator under test.
+    """Callbacks for starting a pod's process outside the runtime.
+
+    For example, ``kube shake`` starts the operator under test this way.
     """
 
     command: Callable[[Sequence[str]], list[str]]

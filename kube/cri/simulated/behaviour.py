@@ -34,8 +34,9 @@ KWOK_USAGE_PREFIX: Final = "kwok.x-k8s.io/usage-"
 ``memory-usage`` annotations.
 """
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""A pod annotation that lists the containers for which no simulated behaviour is defined. A ``strict``
-simulation makes them fail, unless they run a host program.
+"""A pod annotation that lists the containers without a simulated behaviour.
+
+Only a ``strict`` simulation sets it. The listed containers fail, unless they run a host program.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """How many seconds a simulated container runs by default if its restartPolicy is not Always. It has to exit
@@ -181,8 +182,10 @@ def resolve_behaviour(
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
-    """Returns the behaviour for one start of a simulated container. ``attempt`` counts starts from 0, and
-    ``who`` is the pod's name. Raises BehaviourError.
+    """Returns the behaviour for one start of a simulated container. Raises BehaviourError.
+
+    - ``attempt``: 0 for the first start.
+    - ``who``: the pod's name.
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default

@@ -13,14 +13,13 @@ def build_sandbox_stats(
     containers: Iterable[tuple[ContainerStatus, ContainerRunBehaviour | None]],
     now: float,
 ) -> PodSandboxStats:
-    """Returns a pod's statistics. ``containers`` holds (status, simulated behaviour) pairs. The behaviour is
-    None for a container that runs a real program on the host, and such a container reports no usage.
-    """
+    """Returns a pod's statistics."""
     running = [each for each in containers if each[0].state is ContainerState.RUNNING]
     return PodSandboxStats(
         id=sandbox_id,
         uid=uid,
         process_count=len(running),
+        # ``behaviour`` is None if the container runs a real host program. Such a container reports no usage.
         containers=tuple(_container_stats(status, behaviour, now) for status, behaviour in running),
     )
 

@@ -28,9 +28,7 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""The size of a bbolt file is a multiple of this. If a backup is 32 bytes longer than such a multiple, those
-last bytes are its SHA-256 digest.
-"""
+"""The size of a bbolt file is a multiple of this."""
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
@@ -190,9 +188,7 @@ _ARCHIVE_SIGNATURES: Final = (
     (0, b"BZh", "bunzip2"),
     (257, b"ustar", "tar -x"),
 )
-"""Signatures that detect a backup that is still compressed or archived, as (offset, magic bytes, command to
-unpack). A plain backup starts with zeros.
-"""
+"""Signatures of compressed files and archives, as (offset, magic bytes, command to unpack)."""
 
 
 def _hash_backup_file(path: Path) -> tuple[int, bytes, bytes]:
@@ -203,11 +199,13 @@ def _hash_backup_file(path: Path) -> tuple[int, bytes, bytes]:
     digest = hashlib.sha256()
     with path.open("rb") as file:
         head = file.read(BLOCK_BYTES)
+        # A plain backup starts with zeros, so it matches no signature.
         for at, sign, tool in _ARCHIVE_SIGNATURES:
             if head[at : at + len(sign)] == sign:
                 raise BackupError(f"{path} is compressed: unpack it with {tool} first")
         file.seek(0)
         whole = os.fstat(file.fileno()).st_size
+        # 32 extra bytes after the last block are the backup's SHA-256 digest.
         given = DIGEST_BYTES if whole % BLOCK_BYTES == DIGEST_BYTES else 0
         size = left = whole - given
         while left and (read := file.read(min(_READ_BYTES, left))):

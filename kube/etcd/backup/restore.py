@@ -17,11 +17,8 @@ PRUNE_BATCH_SIZE: Final = 1_000_000
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:
-    """Returns the cluster ID for a restored store. ``fresh`` is the ID that an empty store would have.
-
-    The result also depends on the backup's ``digest``, so only members restored from the same backup can
-    join.
-    """
+    """Returns the cluster ID for a restored store. ``fresh`` is the ID that an empty store would have."""
+    # Mix in the backup's digest, so that only members restored from the same backup can join.
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
 
@@ -48,11 +45,10 @@ def bump_revision(backup: Backup, amount: int) -> Backup:
 
 
 def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
-    """Returns the first Raft snapshot of a restored store. ``conf`` is the Raft configuration, and
-    ``members`` overrides the membership fields of ``state``.
-
-    The backup's data is not in the Raft log, so new members must get it as a snapshot. Giving the snapshot
-    log index 1 forces the leader to send it.
+    """Returns the first Raft snapshot of a restored store. ``members`` overrides the membership fields of
+    ``state``.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
+    # The backup's data is not in the Raft log. Log index 1 forces the leader to send this snapshot to new
+    # members.
     return Snapshot(1, 1, conf, own)

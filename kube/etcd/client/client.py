@@ -54,9 +54,7 @@ RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLea
 _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
 _REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""The gRPC methods that are linearizable. The revision in their responses is at least as high as any that the
-client saw before the request.
-"""
+"""The gRPC methods that are linearizable."""
 
 
 class EtcdClient:
@@ -128,6 +126,7 @@ class EtcdClient:
         """Makes a single attempt on one member. Raises StoreError."""
         if self.replaced is not None:
             raise self.replaced
+        # A linearizable response is never older than a revision that this client has already seen.
         floor = self.revision if path in _LINEARIZABLE and not getattr(request, "serializable", False) else 0
         metadata = await self.get_call_metadata(endpoint)
         try:
@@ -230,8 +229,8 @@ class EtcdClient:
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
-        """Validates and records a response header. Raises StoreReplacedError if the cluster ID has changed or
-        the revision is below ``floor``, a revision seen earlier.
+        """Records a response header. Raises StoreReplacedError if the cluster ID has changed or the revision
+        has gone back below ``floor``.
         """
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header

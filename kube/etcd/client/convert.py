@@ -42,28 +42,25 @@ Message: TypeAlias = Any
 
 
 class EtcdMessageConverter:
-    """Converts requests and results to and from etcd's protobuf messages. ``prefix`` is added to outgoing
-    keys and stripped from incoming keys.
-
-    - ``scope``: the (key, range_end) pair that covers all keys with the prefix.
-    - ``pulse``: a dummy key that the client writes to advance the revision of idle watches.
-    """
+    """Converts requests and results to and from etcd's protobuf messages."""
 
     def __init__(self, prefix: bytes) -> None:
         self.prefix = prefix
+        """Added to outgoing keys, and stripped from incoming keys."""
         self._cut = len(prefix)
         self._all_end = prefix_end(prefix)
         self.scope = (prefix, self._all_end) if prefix else (ALL_KEYS_END, ALL_KEYS_END)
+        """The (key, range_end) pair that covers all keys with the prefix."""
         self.pulse = prefix or ALL_KEYS_END
+        """A dummy key. The client writes it to advance the revision of idle watches."""
 
     # ---- keys
 
     def add_prefix_to_key(self, key: bytes) -> bytes:
-        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would no longer
-        reject it once it has a prefix.
-        """
+        """Adds the prefix to a key. Raises EmptyKeyError."""
         if not self._cut:
             return key
+        # etcd rejects an empty key, but could not recognize one behind the prefix.
         if not key:
             raise EmptyKeyError
         return self.prefix + key

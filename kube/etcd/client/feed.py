@@ -45,9 +45,7 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision that this watch must reach before it gets the progress notification it requested, or 0
-        if it requested none.
-        """
+        """The revision at which a requested progress notification is due, or 0 if none was requested."""
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress

@@ -225,13 +225,8 @@ class Etcd3Store(RangeReader):
             call.cancel()
 
     async def status(self) -> StoreStatus:
-        """Returns the status of whichever etcd member responds.
-
-        ``db_size`` and ``db_size_in_use`` both hold etcd's in-use size. ``compact_revision`` is the latest
-        one known to this client.
-
-        Some etcd versions show the member list and sizes only to root. For other users, the responding member
-        is reported as the leader and only member.
+        """Returns the status of whichever etcd member responds. ``compact_revision`` is the latest one known
+        to this client.
         """
         client = self._client
         key, range_end = self._convert.scope
@@ -254,6 +249,8 @@ class Etcd3Store(RangeReader):
             status = await client.call(MAINTENANCE + "Status", messages.StatusRequest())
             listed = await client.call(CLUSTER + "List", messages.MemberListRequest())
         except AccessDeniedError:
+            # Some etcd versions show the member list and sizes only to root. Report the responding member as
+            # the leader and only member.
             return known
         return replace(
             known,
@@ -264,6 +261,7 @@ class Etcd3Store(RangeReader):
             raft_index=status.raftIndex,
             raft_applied_index=status.raftAppliedIndex,
             revision=status.header.revision,
+            # Report etcd's in-use size as the total size too.
             db_size=status.dbSizeInUse,
             db_size_in_use=status.dbSizeInUse,
             is_learner=status.isLearner,

@@ -1,12 +1,7 @@
-"""A single etcd watch that survives reconnects. It yields every change in a key range in order, and never
-splits the events of one revision.
+"""A single etcd watch that survives reconnects.
 
-After a disconnect, it connects to another member and resumes after the last revision that it fully received.
-It does not resume from a progress notification, because before etcd 3.4.31 and 3.5.13 those could overtake
-events (etcd issues 15220, 17507).
-
-If only future events are wanted, the watch is created without a start revision. An explicit revision could be
-compacted right away, which would cancel the watch.
+It yields every change in a key range in order, and never splits the events of one revision. After a
+disconnect, it resumes on another member.
 """
 
 import asyncio
@@ -36,16 +31,14 @@ log = get_logger(__name__)
 
 
 class WatchCursor(Struct):
-    """The position of a watch.
-
-    - ``next_revision``: the first revision still to deliver. Older events are dropped.
-    - ``is_live``: start at etcd's current revision, without history. Cleared once the watch is established.
-    - ``error``: the error that ended the last gRPC stream, if any.
-    """
+    """The position of a watch."""
 
     next_revision: int
+    """The first revision still to deliver. Older events are dropped."""
     is_live: bool = False
+    """Whether to start at etcd's current revision, without history. Cleared once the watch is established."""
     error: StoreError | None = None
+    """The error that ended the last gRPC stream, if any."""
 
 
 async def watch_with_reconnect(
@@ -97,6 +90,8 @@ async def _stream_events_from_endpoint(
     create = messages.WatchCreateRequest(
         key=key,
         range_end=range_end,
+        # 0 asks for future events only. An explicit revision could be compacted right away, which would
+        # cancel the watch.
         start_revision=0 if following.is_live else following.next_revision,
         prev_kv=prev_kv,
         fragment=True,
@@ -120,6 +115,8 @@ async def _stream_events_from_endpoint(
             if pieces and not response.fragment:
                 events, pieces = _drop_events_before(following.next_revision, pieces), []
                 if events:
+                    # Advance only on events. Before etcd 3.4.31 and 3.5.13, a progress notification could
+                    # overtake events (etcd issues 15220, 17507).
                     following.next_revision = events[-1].kv.mod_revision + 1
                     client.record_revision(following.next_revision - 1)
                     yield events

@@ -29,10 +29,9 @@ FORCE_PROGRESS_DELAY = 0.02
 """How many seconds a progress request waits for an event before the client writes a dummy key. The write
 produces an event, which advances the watch to etcd's current revision.
 """
+# Without a key prefix, every etcd revision produces an event, so the client can wait longer.
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""Used instead of ``FORCE_PROGRESS_DELAY`` if the client has no key prefix. Such a client receives an event
-for every etcd revision, so it can afford to wait longer.
-"""
+"""Replaces ``FORCE_PROGRESS_DELAY`` for a client without a key prefix."""
 
 log = get_logger(__name__)
 
@@ -101,10 +100,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the shared etcd watch stream. If no stream is open, opens one that starts at revision
+        """Returns the shared etcd watch stream, and opens it if needed. A new stream starts at revision
         ``now`` or later.
-
-        If this call is cancelled, a periodic cleanup task closes the unused stream.
         """
         while True:
             if self._closed:
@@ -113,6 +110,7 @@ class WatchManager:
                 return feed
             if self._client.replaced is not None:
                 raise self._client.replaced
+            # If this call is cancelled, the cleanup loop closes the unused stream.
             if not self._sweeping:
                 self._sweeping = True
                 self._tasks.start(self._run_bookmark_and_cleanup_loop(), name="sweep")
@@ -233,11 +231,7 @@ class WatchManager:
             self._tasks.start(self._force_progress_notification(), name="progress")
 
     async def _force_progress_notification(self) -> None:
-        """Writes a dummy key to produce an event for watches that are waiting for a progress notification.
-
-        Without it, a watch might never reach etcd's newest revision: that revision may have been compacted,
-        or may change only keys outside this client's prefix.
-        """
+        """Writes a dummy key whenever a watch is stuck waiting for a progress notification."""
         everywhere = not self._convert.prefix
         try:
             while waiting := [
@@ -250,6 +244,8 @@ class WatchManager:
                     for sub, at in before
                     if not (everywhere and sub.joined)
                 ):
+                    # The watch needs an event to advance. etcd's newest revision may have none for it: that
+                    # revision may be compacted, or lie outside the key prefix.
                     await self._write_key_to_advance_revision()
         finally:
             self._nudging = False

@@ -111,6 +111,8 @@ class MemberTableClient:
         found: MembersResponse | None = None
         for url in urls:
             try:
+                # Omit the cluster ID. Peers restored from a backup have a new ID, and would reject the old
+                # one.
                 found = await self.fetch_members(url, Hello(0, 0, 0, PeerConnectionPurpose.MEMBERS))
             except (OSError, HandshakeRejectedError):
                 continue
@@ -122,11 +124,7 @@ class MemberTableClient:
 async def check_not_bootstrapped(
     new: MemberBootstrapState, cluster: InitialClusterFlags, asker: MemberTableClient
 ) -> None:
-    """Asks the peers whether this member has been started before, and raises BootstrapError if so.
-
-    The request omits the cluster ID. Peers that were restored from a backup have a new ID, and would reject
-    the old one.
-    """
+    """Asks the peers whether this member has been started before, and raises BootstrapError if so."""
 
     def was_started_before(response: MembersResponse) -> bool:
         started = any(each.id == new.member and each.name for each in response.members)
@@ -184,17 +182,16 @@ async def announce_member_incarnation(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Detects whether this member has run before and lost its in-memory data. If so, raises BootstrapError.
+    """Raises BootstrapError if this member has run before and lost its in-memory data.
 
-    The member sends every peer a random number and waits until each has recorded it. A peer that already has
-    a different number has seen an earlier run.
-
-    ``waiting`` is called once with the URL of each peer that is not responding yet.
+    Waits for every peer to respond. ``waiting`` is called once with the URL of each peer that is not up yet.
     """
+    # Each run sends the peers a new random number.
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, PeerConnectionPurpose.MEMBERS, incarnation=incarnation)
     for other in others:
         response = await _fetch_members_with_retry(asker, other.peer_urls[0], hello, clock, waiting)
+        # A peer remembers the first number, so a different one shows an earlier run.
         if response.known != incarnation:
             raise BootstrapError(
                 f"member {name} ({new.member:x}) was started before, and the data that it kept in memory is "

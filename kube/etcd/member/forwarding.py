@@ -107,8 +107,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # If a snapshot arrived before the leader's response, it may already include some of these proposals.
-        # Their results are unknown, so fail them.
+        # A snapshot may have arrived first and already cover some of these proposals. A snapshot holds no
+        # results, so those proposals must fail.
         self._proposals.fail_proposals_up_to_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

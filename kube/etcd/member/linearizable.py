@@ -14,12 +14,11 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a Raft read index. Timeouts are checked periodically, and ``last_sweep`` is
-    the number of the check at which this read times out.
-    """
+    """A read that is waiting for a Raft read index."""
 
     future: "asyncio.Future[Member]"
     last_sweep: int
+    """The deadline, counted in calls to ``retry_or_fail_timed_out_reads``."""
 
 
 class LinearizableReads:
@@ -44,10 +43,10 @@ class LinearizableReads:
         return len(self._asked) + len(self._waiting)
 
     async def wait_for_read_index(self, sweeps: int) -> Member:
-        """Waits until the local member has applied all previously acknowledged writes, and returns that
-        Member. Don't keep the result, because the Member may be replaced later.
+        """Waits until the local Member has applied all acknowledged writes, and returns it. Don't keep the
+        Member, because it may be replaced.
 
-        ``sweeps`` is the timeout, counted in calls to ``retry_or_fail_timed_out_reads``. Raises the error
+        The wait times out after ``sweeps`` calls to ``retry_or_fail_timed_out_reads``. Raises the error
         passed to that method or to ``fail_all``.
         """
         loop = asyncio.get_running_loop()

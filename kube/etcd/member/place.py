@@ -27,15 +27,15 @@ def load_member_table(storage: StableStorage) -> MemberTable:
 
 
 def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
-    """Raises BootstrapError if the data directory of ``member`` is started with the ``name`` and peer
-    ``urls`` of a different member.
+    """Raises BootstrapError if one member's data directory is started with another member's flags.
 
-    A member that has no name yet is recognized by its URLs alone. etcd has no such check.
+    ``member`` owns the directory. ``name`` and ``urls`` come from the flags. etcd has no such check.
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:
         return
     for other in table.members:
+        # A member without a name is recognized by its URLs alone.
         if other.id != member and set(other.peer_urls) & set(urls) and other.name in {"", name}:
             raise BootstrapError(
                 f"the data directory belongs to member {own.name or ', '.join(own.peer_urls)} ({member:x}), "

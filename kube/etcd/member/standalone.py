@@ -88,15 +88,13 @@ class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
 
 
 def initial_snapshot(table: MemberTable) -> Snapshot:
-    """Returns the snapshot that every member of a new store starts with. It holds the initial member list.
-
-    The snapshot takes the place of log entry 1. A member that joins later can therefore catch up only through
-    a snapshot, which gives it the member list.
-    """
+    """Returns the snapshot that every member of a new store starts with. It holds the initial member list."""
     machine = StateMachine(lambda: 0.0)
     machine.members = table
     voters = tuple(each.id for each in table.members if not each.is_learner)
     learners = tuple(each.id for each in table.members if each.is_learner)
+    # The snapshot replaces log entry 1. A member that joins later must then fetch a snapshot, and so learns
+    # the member list.
     return Snapshot(1, 1, ConfState(voters, learners), machine.snapshot())
 
 
@@ -396,8 +394,9 @@ class MemberClientRequestHandler(StoreFrontend):
         try:
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
+            # If the member was a learner, the error only means that an earlier attempt succeeded.
             if not was_learner:
-                raise  # if the member was a learner, an earlier attempt has already promoted it
+                raise
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. Every type of request sent this way is

@@ -56,18 +56,17 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
-    """The response to a request for the member list.
-
-    A member without a data directory sends a new random number (``Hello.incarnation``) at each start.
-    ``known`` is the first such number that the responder received from the requester, so a mismatch shows
-    that the requester has run before. It is 0 if the responder has restarted and may have forgotten the
-    number.
-    """
+    """The response to a request for the member list."""
 
     cluster: int
     members: tuple[MemberInfo, ...]
     removed: tuple[int, ...] = ()
     known: int = 0
+    """The first ``Hello.incarnation`` that the responder received from the requester. If the requester has
+    just sent a different number, it has run before.
+
+    0 if the responder has restarted and may have forgotten the number.
+    """
 
 
 class PeerHandshakePolicy(msgspec.Struct, frozen=True):

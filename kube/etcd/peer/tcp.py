@@ -247,8 +247,8 @@ class TCPNetwork:
             older.connection.abort("the member opened a newer one")
             self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # Connect to the peer even though it is not a known member yet. The peer may be the leader, and it
-            # can't send this member the new member list until it gets a response.
+            # This unknown peer may be the leader, so connect back. A leader sends the new member list only
+            # after it gets a response.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:

@@ -66,10 +66,10 @@ class LockWaiterQueue:
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the key of the lock's oldest waiter (the newest waiter if ``order`` is descending), and the
-        revision of the read.
+        """Returns the key of the lock's oldest waiter, and the revision of the read.
 
-        If ``newest`` is not 0, it is a revision, and keys created after it are ignored.
+        - ``order``: ``DESCEND`` returns the newest waiter instead.
+        - ``newest``: ignore keys created after this revision. 0 means no limit.
         """
         found = await self._store.range(
             self.prefix,

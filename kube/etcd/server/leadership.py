@@ -76,8 +76,8 @@ class LeadershipMonitor(RpcAdmissionHook):
 
     async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
+            # Check again, because this member may have been promoted to a voter.
             status = await self._get_status()
-            # this member may have been promoted to a voter since the last check
             self._learner = status is None or status.is_learner
             if self._learner:
                 raise LearnerError

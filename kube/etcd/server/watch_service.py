@@ -296,9 +296,7 @@ class WatchSession:
         )
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """Opens the store watch that feeds a client's watch. If the client's queue fills up during this call,
-        the store watch is cancelled again.
-        """
+        """Opens the store watch that feeds a client's watch."""
         handle = await self._store.watch(
             watch.key,
             watch.range_end,
@@ -309,6 +307,7 @@ class WatchSession:
             sink=lambda batch: self._queue_watch_batch(watch, batch),
             patient=True,
         )
+        # The client's queue may have filled up during the await, which pauses the watch.
         if watch.resume_revision:
             handle.cancel()
             return
@@ -406,8 +405,8 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Don't await between the next two statements, or a progress notification could overtake the
-            # events that it covers.
+            # Take the events and the progress revision with no await in between. Otherwise, a progress
+            # notification could overtake its events.
             round_, self._ready = self._ready, {}
             progress = self._pop_due_progress_revision()
             while self._control:

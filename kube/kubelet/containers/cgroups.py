@@ -41,7 +41,8 @@ class CgroupManager:
         folder = self._mount
         for part in Path(path.lstrip("/")).parts:
             for controller in _CONTROLLERS:
-                with suppress(OSError):  # if the controller is needed, creating the cgroup fails later
+                # A missing controller matters only if a limit needs it. ``create`` fails in that case.
+                with suppress(OSError):
                     (folder / "cgroup.subtree_control").write_text(f"+{controller}")
             folder /= part
             folder.mkdir(exist_ok=True)

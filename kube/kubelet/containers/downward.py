@@ -85,10 +85,10 @@ def _get_container_resource_amount(facts: PodRuntimeInfo, container: Container, 
 
 
 def apply_pod_level_limits(facts: PodRuntimeInfo) -> PodRuntimeInfo:
-    """Returns a copy of ``facts`` in which a container without a limit defaults to the pod-level limit
-    instead of the node's allocatable amount.
+    """Returns a copy of ``facts`` in which the pod-level limits replace the node's allocatable amounts.
 
-    This applies to environment variables, but not to downward API volumes.
+    A container without a limit then reports the pod's limit. Use this for environment variables, not for
+    downward API volumes.
     """
     resources = facts.pod.spec.resources
     if resources is None:

@@ -113,13 +113,11 @@ def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
 
 
 def build_user_namespace_options(pod: Pod) -> UserNamespace:
-    """Returns the user namespace mapping for a pod with ``hostUsers: false``.
-
-    A hash of ``metadata.uid`` selects one of 65,533 ranges of host UIDs and GIDs. Two pods rarely get the
-    same range, so nodes on the same host don't need to coordinate.
-    """
+    """Returns the user namespace mapping for a pod with ``hostUsers: false``."""
     if pod.spec.host_users is not False:
         return UserNamespace()
+    # Pick the range of host UIDs and GIDs by hash. Collisions are rare, so nodes on the same host don't need
+    # to coordinate.
     number = int.from_bytes(sha256(pod.metadata.uid.encode()).digest()[:8]) % _UID_RANGE_COUNT + 1
     mapping = (IDMapping(host_id=number * _IDS_PER_POD, container_id=0, length=_IDS_PER_POD),)
     return UserNamespace(NamespaceMode.POD, mapping, mapping)

@@ -283,8 +283,8 @@ class ContainerManager:
             await self._runtime.update_container_resources(container_id, limits)
             self._limits[key] = limits
         if parent and not waiting:
+            # Remove the cgroups of exited containers, which could prevent lowering the pod's limits.
             for each in status.containers:
-                # a leftover container cgroup could prevent lowering the pod's limits
                 if each.state is ContainerState.EXITED:
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)

@@ -36,13 +36,9 @@ from kube.kubelet.objects.watch import ObjectWatch
 
 RETRY_BACKOFF: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
+# Don't use a round value. Heartbeats would coincide with other timers and reorder a simulation's events.
 ALIGNMENT_FRACTION: Final = 0.0251327
-"""Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval. Many nodes then write
-at the same time, which lets the store batch their writes.
-
-The value is deliberately not round. Otherwise, heartbeats would coincide with other timers and change the
-order of a simulation's events.
-"""
+"""The step to which heartbeat times are rounded, as a fraction of the heartbeat interval."""
 MAX_STATUS_UPDATE_ATTEMPTS: Final = 5
 
 
@@ -68,6 +64,7 @@ class NodeHeartbeat:
         self._lease: Lease | None = None
         self._timers = host.timers
         self._interval = state.config.lease_renew_interval
+        # Rounding makes many nodes write at the same time, so the store can batch their writes.
         self._period = ALIGNMENT_FRACTION * self._interval
         self._first_heartbeat_time = 0.0
         """The randomly chosen time of the first heartbeat. Later heartbeats follow at multiples of the interval."""
@@ -185,8 +182,7 @@ class NodeHeartbeat:
         a multiple of ``_period``.
         """
         state = self._state
-        # Every image pull wakes this loop, even if it adds no image, so check whether the image list has
-        # really changed.
+        # Compare the image lists, because even a pull that adds no image wakes this loop.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period

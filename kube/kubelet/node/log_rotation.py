@@ -60,10 +60,9 @@ def _file_size(path: Path) -> int:
 
 
 def _compress_and_prune_logs(log: Path) -> None:
-    """Compresses rotated log files and deletes the oldest ones. At most ``MAX_FILES - 2`` are kept, because
-    the log that is about to be rotated and the new log also count as files.
-    """
+    """Compresses rotated log files and deletes the oldest ones."""
     earlier = sorted(each for each in log.parent.glob(f"{log.name}.*") if each.suffix != ".tmp")
+    # Leave room for two more files: the log that is about to be rotated, and the new log.
     surplus = max(0, len(earlier) - (MAX_FILES - 2))
     for path in earlier[:surplus]:
         path.unlink()

@@ -55,8 +55,10 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Creates the pod's sandbox and returns its ID. A subclass may return None instead. The caller then
-        fetches the sandbox's status, including its IPs, before it starts containers.
+        """Creates the pod's sandbox and returns its ID.
+
+        A subclass may return None to make the caller fetch the sandbox's status and IPs before starting
+        containers.
         """
         return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 

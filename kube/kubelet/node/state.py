@@ -61,13 +61,6 @@ class NodeState:
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
-        """Creates the node's state.
-
-        - ``helper`` creates the RuntimeHelper. It is required if containers need files on disk.
-        - ``registrar`` is the API client that registers the Node. Unlike the kubelet's client, it may set
-          restricted labels.
-        - ``simulation`` provides the annotations that control simulated pods.
-        """
         self.config = config
         self.runtime = runtime
         self.images = images
@@ -75,12 +68,14 @@ class NodeState:
         self.recorder = recorder
         self.clock = clock
         self.registrar = registrar
+        """The client that registers the Node. Unlike the kubelet's client, it may set restricted labels."""
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR to set when the Node is first registered, or "". It is not used if the Node is
-        registered again, because another node may have taken it by then.
+        """The pod CIDR for the Node's first registration, or "". It is used only once, because another node
+        may take the CIDR later.
         """
         self._scripts = simulation
+        """Provides the annotations that control simulated pods."""
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
         """Caches the last argument and result of the ``script`` method, which is called several times per pod sync."""
         self.runtime_version = f"{runtime.name}://{runtime.version}"
@@ -100,6 +95,7 @@ class NodeState:
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
+        # The caller must pass ``helper`` if containers need files on disk.
         self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
 
     def on_kubelet_start(self, objects: PodDependencyWatcher) -> None:

@@ -58,15 +58,13 @@ class ReferencedObjectReader:
 
 
 class _PodsWaitingForObject(NamedTuple):
-    """The pods that are waiting for one object to change.
-
-    - ``seen``: the object's last known resource version, or "" if it was missing.
-    - ``pods``: maps each pod's UID to whether the pod also wants to be notified if the object is deleted.
-    """
+    """The pods that are waiting for one object to change."""
 
     seen: str
+    """The object's last known resource version, or "" if it was missing."""
     watch: ObjectWatch[Any]
     pods: dict[str, bool]
+    """Maps each pod's UID to True if deleting the object also notifies the pod."""
 
 
 class PodDependencyWatcher:
@@ -98,8 +96,9 @@ class PodDependencyWatcher:
         *,
         deletion: bool = False,
     ) -> None:
-        """Calls this watcher's ``changed`` callback with the pod's UID, once, as soon as the object differs
-        from ``seen``. Deleting the object triggers the call only with ``deletion=True``.
+        """Arranges one call to ``changed(uid)`` for when the object differs from ``seen``.
+
+        With ``deletion=True``, deleting the object also counts as a change.
         """
         if not reference.name:  # an object with an empty name can never exist
             return

@@ -45,18 +45,16 @@ class KillAction(Struct, frozen=True):
 
 
 class PodActions(Struct, frozen=True):
-    """The actions for one step of a pod sync.
-
-    - ``finished``: no container will run again, so stop the sidecars.
-    - ``reset``: remove all containers and restart them in the same sandbox.
-    """
+    """The actions for one step of a pod sync."""
 
     create_sandbox: bool = False
     attempt: int = 0
     start: tuple[StartContainerAction, ...] = ()
     kill: tuple[KillAction, ...] = ()
     finished: bool = False
+    """Whether to stop the sidecars, because no container will run again."""
     reset: bool = False
+    """Whether to remove all containers and restart them in the same sandbox."""
 
 
 KILLED_EXIT_CODE: Final = 137
@@ -116,22 +114,21 @@ def _exit_restarts_all_containers(container: Container, known: ContainerStatus |
 
 
 def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
-    """Returns the containers in the order in which RestartAllContainers removes them. The containers that
-    triggered the restart come last, so that a restarted kubelet still sees the trigger and resumes.
-    """
+    """Returns the containers in the order in which RestartAllContainers removes them."""
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []
     for container in (*spec.containers, *spec.init_containers):
         for known in status.containers:
             if known.name == container.name:
                 (causes if _exit_restarts_all_containers(container, known) else others).append(known)
+    # Remove the containers that caused the restart last. If the kubelet restarts midway, it still finds them
+    # and resumes.
     return others + causes
 
 
 def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
-    """Returns the actions that start a new pod's first containers. The result is empty if the pod has had
-    containers before, because those are restarted later in the sync.
-    """
+    """Returns the actions that start a new pod's first containers."""
+    # Containers that have run before are restarted later in the sync.
     if status.containers:
         return ()
     if not spec.init_containers:

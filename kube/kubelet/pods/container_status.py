@@ -64,9 +64,7 @@ WaitingReasons = Mapping[str, tuple[str, str]]
 
 
 class PodStatusInputs(Struct, frozen=True):
-    """The inputs to a pod's status, besides the pod itself. ``ended`` optionally overrides the (phase,
-    reason, message), for example after the pod's deadline.
-    """
+    """The inputs to a pod's status, besides the pod itself."""
 
     runtime: RuntimeStatus
     runtime_name: str
@@ -78,6 +76,7 @@ class PodStatusInputs(Struct, frozen=True):
     terminal: bool = False
     """Whether the pod's containers will never be started again."""
     ended: tuple[str, str, str] | None = None
+    """Overrides the pod's (phase, reason, message), for example after its deadline."""
     resetting: bool = False
     """Whether all containers are being removed for RestartAllContainers."""
     removed: Mapping[str, int] = EMPTY_MAP
@@ -97,8 +96,9 @@ def build_api_container_status(
     *,
     ends: bool = False,
 ) -> ApiStatus:
-    """Builds a container's API status. Set ``ends`` for an init container that is not a sidecar. Such a
-    container counts as ready once it exits with code 0.
+    """Builds a container's API status.
+
+    Set ``ends`` for a regular (non-sidecar) init container, which is ready once it exits with code 0.
     """
     known = facts.runtime.find_container_status(container.name)
     before = next((status for status in old if status.name == container.name), None)
@@ -234,8 +234,8 @@ def _last_termination_state(
         return _RESTART_ALL_TERMINATED_STATE
     if before is None:
         return _NO_STATE
-    # Check whether the old status describes an earlier instance of the container. Ignore the ID's
-    # ``runtime://`` prefix, because a pod copied from a real cluster has a different prefix.
+    # A different ID means that the old status describes an earlier instance of the container. Use
+    # ``endswith``, because a pod copied from a real cluster has another ``runtime://`` prefix.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state

@@ -24,10 +24,9 @@ from kube.kubelet.pods.container_stop import ContainerStopper
 from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
+# Each init container takes an iteration. A pod that needs more iterations continues in a new sync.
 MAX_SYNC_ITERATIONS: Final = 64
-"""The maximum number of loop iterations in one ``sync_pod`` call. It must exceed the number of containers
-that start one after another, such as init containers, because each takes one iteration.
-"""
+"""The maximum number of loop iterations in one ``sync_pod`` call."""
 MIN_RESTART_ALL_INTERVAL: Final = 1.0
 """The minimum seconds between two restarts of all of a pod's containers (RestartAllContainers). The value
 matches how often the upstream kubelet checks for exited containers.

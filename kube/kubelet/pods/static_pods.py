@@ -126,12 +126,10 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod, and deletes the mirror pod if its static pod does not exist.
-        Nodes copied from a real cluster keep such mirror pods, because their static pod manifests are not
-        available.
-        """
+        """Handles a change to a mirror pod, and deletes the mirror pod if its static pod does not exist."""
         running = self._running.get(_pod_key(mirror))
         if running is None:
+            # A node copied from a real cluster (``described``) has no manifests, so it keeps its mirror pods.
             if not gone and (self._state.config.described is None or mirror.metadata.deletion_timestamp):
                 self._host.start(self._delete_mirror_pod(mirror), "delete mirror pod")
             return

@@ -18,12 +18,12 @@ class PodWorkerTable(dict[str, "PodWorker"]):
         return [worker.pod_with_latest_status for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        """Returns the named pod, or None if it is unknown or deleted. A removed static pod is still returned,
-        because its mirror pod stays in the API until the containers have stopped.
-        """
+        """Returns the named pod, or None if it is unknown or deleted."""
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata
             if metadata.name == name and metadata.namespace == namespace:
+                # Still return a removed static pod. Its mirror pod stays in the API until the containers have
+                # stopped.
                 return (
                     None
                     if worker.removed and not is_static_pod(worker.pod)

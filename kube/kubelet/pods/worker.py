@@ -202,7 +202,7 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        # None means that stopping the pod has failed, and a retry is already scheduled
+        # If stopping the pod has failed, ``_kill`` is None and a retry is already scheduled.
         if self._kill is not None:
             self._schedule_sync(due - self._node.clock.now())
 
@@ -289,7 +289,7 @@ class PodWorker:
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                # request a sync here, because the worker ignores the watch event for its own write
+                # The watch event for the worker's own write is ignored, so request the sync here.
                 self._dirty = True
 
     # Notifications from the kubelet

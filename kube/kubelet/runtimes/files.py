@@ -50,13 +50,10 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts.
-
-        ``defaults`` and ``services`` hold extra environment variables, which the container's ``env`` can
-        override. Values in ``env`` can refer to those in ``services`` with ``$(NAME)``.
-        """
+        """Resolves the container's environment, command and mounts."""
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)
+        # The container's ``env`` can refer to the variables in ``services`` with ``$(NAME)``.
         own = await make_environment_variables(container, facts, objects.reader, from_file, services)
         variables = {**services, **defaults, **own}
         return replace(

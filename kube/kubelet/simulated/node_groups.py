@@ -105,8 +105,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def initial_node_configs(
         self, first: int, make: Callable[[int], KubeletConfig]
     ) -> Iterator[KubeletConfig]:
-        """Yields a kubelet configuration for each node that the group starts with. The group's n-th node is
-        based on the defaults from ``make(first + n)``.
+        """Yields a kubelet configuration for each node that the group starts with.
+
+        ``make`` returns a node's defaults. It is called with ``first``, ``first + 1``, and so on.
         """
         for number in range(self.count if self.adopt else max(self.count, self.min)):
             zone = self.zones[number % len(self.zones)] if self.zones else ""

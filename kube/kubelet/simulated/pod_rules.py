@@ -84,8 +84,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
     def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule applies to this container of a matching pod. This can be true even if the
-        rule specifies no behaviour.
+        """Returns whether the rule covers this container of a matching pod. Even a rule without a behaviour
+        can cover a container.
         """
         if self.containers and not self.script.specified_fields_as_strings:
             return container.name in self.containers

@@ -59,11 +59,10 @@ _MACHINE_LABELS: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _CgroupUsage(Struct, frozen=True):
-    """The resource usage of a node, pod or container cgroup. ``owner`` identifies the cgroup, with one value
-    for each metric label in ``_OWNER_LABELS``. A label that does not apply has an empty value.
-    """
+    """The resource usage of a node, pod or container cgroup."""
 
     owner: Labels
+    """The cgroup's values for ``_OWNER_LABELS``, with "" where a label does not apply."""
     cpu: CpuUsage | None
     memory: MemoryUsage | None
     disk: FilesystemUsage | None = None

@@ -18,7 +18,8 @@ def override_measured_usage(
     before: Mapping[str, CpuUsage],
     now: float,
 ) -> PodSandboxStats:
-    """Replaces each container's measured usage with the values that ``usage`` returns for its name.
+    """Overrides each container's measured usage with ``usage(container_name)``.
+
     ``before`` holds the previous CPU samples, by container ID.
     """
     containers = [

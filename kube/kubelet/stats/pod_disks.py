@@ -75,11 +75,7 @@ class PodDiskStats:
         return replace(found, pods=tuple(completed))
 
     def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
-        """Yields (volume, path) for each of the pod's volumes that has a directory.
-
-        Except for PVCs, the path goes through the node's mount namespace, because tmpfs volumes are visible
-        only there.
-        """
+        """Yields (volume, path) for each of the pod's volumes that has a directory."""
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:
             folder = (
@@ -87,6 +83,7 @@ class PodDiskStats:
                 if may_contain_secrets(volume)
                 else containers.pod_directory(uid)
             )
+            # Go through the node's mount namespace, because tmpfs volumes are visible only there.
             path: Path | None = containers.machine.to_host_path(folder.absolute()) / "volumes" / volume.name
             if _pvc_name(pod, volume):
                 path = self._place(uid, volume.name)

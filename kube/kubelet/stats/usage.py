@@ -53,8 +53,8 @@ class UsageCollector:
         """The last CPU sample and usage rate, by container or sandbox ID. The node's own entry has the key ""."""
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
-        """The last CPU sample of each container, by container ID, including any overrides from KWOK
-        ResourceUsage objects.
+        """Each container's last CPU sample, by container ID. KWOK ResourceUsage overrides are already
+        applied.
         """
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:

@@ -267,10 +267,8 @@ class VolumeManager(ABC):
                 _raise_if_object_or_key_missing(reference, found)
             files, expires = await self._projections.build_files(volume, facts)
         finally:
-            for (
-                reference,
-                found,
-            ) in seen:  # if the object has already changed since it was read, the pod is notified too
+            # Pass the version that was read, so that a change since then also notifies the pod.
+            for reference, found in seen:
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )

@@ -17,14 +17,14 @@ _EXECUTE_MODE_BITS: Final = 0o110
 def set_volume_ownership(
     folder: Path, group: int | None, *, read_only: bool = False, policy: str | None = None
 ) -> None:
-    """Applies the fsGroup to a directory recursively. ``policy`` is the pod's fsGroupChangePolicy.
-    ``read_only`` is true for volumes that only the kubelet writes, such as ConfigMaps. Raises OSError.
+    """Applies the fsGroup to a directory recursively. Raises OSError.
 
-    Without root, this process can't assign an arbitrary group. In that case a read-only volume is made
-    world-readable instead, and a world-writable directory is left as it is.
+    - ``read_only``: only the kubelet writes the volume, as with a ConfigMap.
+    - ``policy``: the pod's fsGroupChangePolicy.
     """
     if group is None:
         return
+    # Only root can assign an arbitrary group. Without root, rely on world permissions where possible.
     if sys.platform != "win32" and os.geteuid() != 0:
         if read_only:
             _make_world_readable(folder)

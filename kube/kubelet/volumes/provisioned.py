@@ -1,8 +1,6 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The data is kept in the cluster's directory, not at the PersistentVolume's hostPath, because all nodes share
-the host's file system. The hostPath only mimics a kind cluster. Volumes from older kube-actors releases are
-the exception: their data is at the hostPath.
+The data is in the cluster's directory. A PersistentVolume's hostPath only mimics a kind cluster.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -31,6 +29,7 @@ class ProvisionedVolumes:
         """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
         from ``provisioned_directory_name``.
         """
+        # Older releases kept the data at the hostPath.
         path = self._former / name
         try:
             return path if path.is_dir() else None
@@ -41,6 +40,7 @@ class ProvisionedVolumes:
         """Creates and returns a volume's directory. Every user in a pod can write to it, but other host users
         can't reach it. Raises OSError.
         """
+        # Don't use the volume's hostPath, because all nodes share the host's file system.
         path = self.folder / name
         if not path.exists():
             self.folder.mkdir(mode=0o700, exist_ok=True)

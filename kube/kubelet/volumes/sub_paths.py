@@ -14,6 +14,7 @@ from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.containers.environment import expand_variables, referenced_variables
 from kube.kubelet.volumes.plugins.interface import Run
 
+# Commands after this script use relative paths, which a container can't redirect with a symlink.
 _RESOLVE_SUB_PATH_SCRIPT: Final = """
 enter() { cd -P "$1"; case "$(pwd -P)/" in "${volume%/}"/*) ;; *) exit 1 ;; esac; }
 cd -P "$1"
@@ -31,10 +32,10 @@ for name in $2; do
     fi
 done
 """
-"""A shell script that changes into a subPath's directory, and sets ``$entry`` to the file name (``.`` for a
-directory). Later commands can then use relative paths, which a container can't redirect with a symlink.
+"""A shell script that changes into a subPath's directory.
 
-If the mount target ``$place`` is set, missing directories are created with the volume's mode.
+It sets ``$entry`` to the file name, or to ``.`` for a directory. If the mount target ``$place`` is set, it
+creates missing directories with the volume's mode.
 """
 _BIND_MOUNT_SCRIPT: Final = f"""{_RESOLVE_SUB_PATH_SCRIPT}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}

@@ -15,7 +15,7 @@ from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
 BUNDLE_LIFETIME: Final = 75.0
-"""A trust bundle is refreshed like a token that is valid for this many seconds, that is, after 80% of this time."""
+"""A trust bundle's lifetime in seconds. Like a token, a bundle is refreshed after 80% of its lifetime."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 

@@ -44,9 +44,7 @@ class Ruleset:
         whose name sorts first wins.
         """
         self._stale: dict[str, float] = {}
-        """The time at which each chain became unused. Unused chains are emptied at once but deleted later,
-        because kernels before 6.2 refuse to delete a recently referenced chain.
-        """
+        """The time at which each chain became unused."""
 
     def update(self, changes: Changes, now: float) -> None:
         """Applies the changes to the table. ``now`` is a monotonic time in seconds."""
@@ -64,6 +62,8 @@ class Ruleset:
             else:
                 self.servers[name], self._rules[name] = server, new
             for chain in [each for each in old.chains if each not in new.chains]:
+                # Only empty the chain for now. Kernels before 6.2 refuse to delete a recently referenced
+                # chain.
                 chains[chain], self._stale[chain] = _EMPTY_CHAIN, now
             for chain in new.chains:
                 self._stale.pop(chain, None)

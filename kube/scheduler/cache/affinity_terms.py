@@ -97,9 +97,7 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """The term's unique ID, as a pair: the cache key of its pod's list of affinity terms, and its index in
-    that list.
-    """
+    """The term's unique ID: (``PodAffinityTerms.key``, the term's index among the pod's terms)."""
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""

@@ -23,7 +23,7 @@ from kube.scheduler.cache.pod_facts import (
 )
 
 _MAX_CHANGE_LOG_POD_BYTES: Final = 64 << 10
-"""The maximum size of a removed pod that the change log may keep in memory. Removing a larger pod clears the log."""
+"""The size of the largest removed pod that the change log may keep in memory."""
 
 
 class AssignedPod(Struct, eq=False, gc=False):
@@ -184,6 +184,7 @@ class Cache:
             except Exception:
                 self._rebuild_node_columns()
                 raise
+            # Clear the change log if it would keep a large removed pod in memory.
             if estimate_size_bytes(assigned.pod) > _MAX_CHANGE_LOG_POD_BYTES:
                 self.columns.clear_change_log()
             return

@@ -1,10 +1,7 @@
-"""Stores node state in NumPy arrays ("columns"), one for each resource, label key and port. A node has the
-same index ("row") in every array. Indexes of deleted nodes are reused.
+"""Stores node state in NumPy arrays ("columns"), one for each resource, label key and port.
 
-An event updates only one node's entries, so its cost is independent of the cluster size.
-
-Callers that cache results can update them from ``changes_since_log_position``. They must recompute everything
-when the ``structure`` counter changes.
+A node has the same index ("row") in every array. Indexes of deleted nodes are reused. An event updates only
+one row, so its cost is independent of the cluster size.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -59,18 +56,15 @@ def array_max(numbers: Ints) -> int:
 
 
 class NodeColumns:
-    """The state of all nodes as NumPy arrays, with one entry per node.
-
-    - ``count`` is the number of nodes. ``size`` also includes unused entries.
-    - ``log`` holds the latest changes to pods and allocatable resources.
-    - ``structure`` is a counter that increases with every change that ``log`` does not record.
-    """
+    """The state of all nodes as NumPy arrays, with one entry per node."""
 
     def __init__(self, affinity: AffinityTermIndex) -> None:
         capacity = _INITIAL_NODE_CAPACITY
         self.capacity = capacity
         self.size = 0
+        """The number of rows, including those of deleted nodes."""
         self.count = 0
+        """The number of nodes."""
         self.row_of: dict[str, int] = {}
         self.nodes: list[Node | None] = []
         self.names: list[str] = []
@@ -97,7 +91,11 @@ class NodeColumns:
         self._volumes: pod_volumes.PodVolumeUsageIndex | None = None
         self.exact = True
         self.structure = 0
+        """Counts the changes that ``log`` does not record. When it changes, recompute all cached results."""
         self.log: list[Change] = []
+        """The latest changes to pods and allocatable resources. Read them with ``changes_since_log_position``
+        to update cached results.
+        """
         self._log_base = 0
 
     def clear(self) -> None:
@@ -267,8 +265,10 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns each node's allocatable and used amounts of the common resources and of the resources named
-        in ``requested``. The result is valid until the ``structure`` counter changes.
+        """Returns per-node views of the allocatable and used amounts. They are valid until ``structure``
+        changes.
+
+        The views cover the common resources and those in ``requested``.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:

@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL_IPS_KEY: Final = "*"
-"""A placeholder IP, used as the key for the total number of uses of a host port across all IPs."""
+"""Stands in for the IP in a key: ``("*", "TCP", 80)`` counts the uses of port 80 on all IPs."""
 
 
 class PortColumns:

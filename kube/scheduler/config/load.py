@@ -149,10 +149,9 @@ def _unknown_plugin_warnings(
 
 
 def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
-    """Returns a factory that takes (args, handle). A plugin class without an ``__init__`` is instantiated
-    without arguments.
-    """
+    """Returns a factory that takes (args, handle)."""
     require_non_async_function("the factory of a scheduler plugin", plugin)
+    # A class without an ``__init__`` accepts no arguments.
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin
         return lambda _, __: made()

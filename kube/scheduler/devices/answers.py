@@ -30,14 +30,11 @@ devices and has an invalid device pool.
 """
 
 MAX_ALTERNATIVES: Final = 8
-"""The maximum number of alternatives in a device request's ``firstAvailable`` list. A node gets this score
-for the first alternative, and one less for each later one.
-"""
+"""The maximum number of alternatives in a device request's ``firstAvailable`` list."""
 
+# An entry takes 1 byte per node, or about 1 KB per node with ``firstAvailable`` requests.
 _CACHE_SIZE: Final = 256
-"""The maximum number of cached ``NodeAllocationResults``. An entry takes 1 byte per node (about 1 KB per node
-with ``firstAvailable`` requests).
-"""
+"""The maximum number of cached ``NodeAllocationResults``."""
 
 
 class SharedDeviceAllocationResult(Struct, eq=False):
@@ -80,7 +77,7 @@ class NodeAllocationResults(Struct, eq=False):
     devices (``NodeDeviceInventory.number``).
     """
     positions: tuple[int, int] = (0, 0)
-    """How far the logs of node changes and of device changes had been read when these results were last updated."""
+    """The positions in (node change log, device change log) at the last update of these results."""
 
     @property
     def has_first_available_requests(self) -> bool:
@@ -95,6 +92,7 @@ class NodeAllocationResults(Struct, eq=False):
             names = {each.request.name for each in chosen}
             for options in requests:
                 if options[0].parent:
+                    # The first alternative scores 8, the second 7, and so on.
                     score += sum(
                         MAX_ALTERNATIVES - i for i, option in enumerate(options) if option.name in names
                     )

@@ -103,12 +103,11 @@ class PartialAllocation:
         return share if has_free_capacity(pooled.device, share, taken) else None
 
     def has_free_counters(self, pooled: PooledDevice) -> bool:
-        """Returns whether the device's pool has enough shared counters left to allocate the device. Only
-        existing allocations count as using counters; devices chosen tentatively for the current pod do not.
-        """
+        """Returns whether the device's pool has enough shared counters left to allocate the device."""
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True
         self._remaining_counters(pooled.pool)
+        # ``_free`` subtracts only existing allocations, not the devices chosen so far for this pod.
         free = self._free[pooled.pool.id]
         return all(free[name] >= amount for name, amount in pooled.counters.items())
 

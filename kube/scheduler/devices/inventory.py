@@ -58,14 +58,11 @@ class Pool(Struct, eq=False):
 
 
 class NodeDeviceInventory:
-    """The device pools that a node can access.
-
-    Nodes with the same pools can share one instance. ``number`` is the ID of a shared instance, or 0 if the
-    instance is not shared.
-    """
+    """The device pools that a node can access. Nodes with the same pools can share one instance."""
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:
         self.number = number
+        """The ID of a shared instance, or 0 if this one is not shared."""
         self.pools = sorted(pools, key=lambda pool: (pool.binds_late, pool.id))
         self.devices = [device for pool in self.pools for device in pool.devices]
         self.has_invalid = any(pool.fault == INVALID for pool in self.pools)

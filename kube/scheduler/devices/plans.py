@@ -24,8 +24,9 @@ from kube.scheduler.framework.handle import FrameworkHandle
 
 
 class AllocationPlan(Struct, eq=False):
-    """The ResourceClaims to allocate for a pod. A pod can have several plans, because nodes differ in which
-    of its extended resources they provide through DRA.
+    """The ResourceClaims to allocate for a pod.
+
+    A pod can have several plans. For example, one node may provide a GPU through DRA and another without DRA.
     """
 
     waiting: list[ResourceClaim]

@@ -58,13 +58,9 @@ class DevicePools:
         can access.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
-        """Caches ``Pool`` objects by pool ID, and then by the ``id()`` values of the ResourceSlices that they
-        were built from. One pool can have several entries, because nodes may see different slices of it.
-        """
+        """Caches ``Pool`` objects, as ``{pool ID: {id() of each ResourceSlice: pool}}``."""
         self._faulty: dict[PoolId, Pool] = {}
-        """The device pools whose shared counters are incomplete or invalid. They are listed for every node,
-        whether or not the node can access them.
-        """
+        """The device pools whose shared counters are incomplete or invalid."""
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()
@@ -191,6 +187,7 @@ class DevicePools:
             for each in index.values():
                 pools.setdefault(_pool_id(each), []).append(each)
         for key, reached in pools.items():
+            # Nodes may see different slices of one pool, so cache each view separately.
             built, view = self._built.setdefault(key, {}), tuple(map(id, reached))
             if view not in built or any(each.spec.per_device_node_selection for each in reached):
                 slices = _latest_generation_slices((*reached, *self._counters.get(key, {}).values()))
@@ -198,6 +195,7 @@ class DevicePools:
             pool = built[view]
             if pool is not None:
                 yield pool
+        # List a faulty pool even for a node that can't access it.
         yield from (pool for key, pool in self._faulty.items() if key not in pools)
 
     def _resolve_pool(

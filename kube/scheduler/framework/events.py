@@ -42,8 +42,8 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod that has no node yet. When such a pod is added, any pending pod may be requeued. When it is
-    updated, only the pod itself may be requeued.
+    """A pod that has no node yet. Adding one can requeue any pending pod. Updating one can requeue only that
+    pod.
     """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"

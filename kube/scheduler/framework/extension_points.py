@@ -39,9 +39,7 @@ _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""For each plugin, the extension points that upstream implements but this scheduler does not. A configuration
-may still enable them, so that kube-scheduler's files stay valid.
-"""
+"""For each plugin, the extension points that only upstream implements."""
 
 
 class ExtensionPointConfig(Struct, frozen=True):
@@ -89,6 +87,7 @@ def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mappin
             )
     for point, chosen in points.items():
         for name in chosen.enabled:
+            # Accept upstream-only points, so that kube-scheduler's configuration files stay valid.
             is_elsewhere = point in _UPSTREAM_ONLY_POINTS.get(name, ())
             if (
                 name in plugins

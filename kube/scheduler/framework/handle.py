@@ -24,16 +24,14 @@ async def no_op_sleep(_seconds: float) -> None:
 
 
 class FrameworkHandle(Struct, frozen=True):
-    """The objects that a scheduler plugin may use. ``lister(kind)`` returns an informer cache.
-    ``waiting_pods`` holds the pods that are waiting for plugins, by UID.
-
-    A plugin should call ``lister`` in its constructor, because scheduling pauses until each requested cache
-    has synced.
-    """
+    """The objects that a scheduler plugin may use."""
 
     columns: NodeColumns
     client: TypedClient | None
     lister: ListerOf
+    """Returns the informer cache for a kind. Call it in the plugin's constructor, because scheduling pauses
+    until the cache has synced.
+    """
     chance: random.Random
     now: Callable[[], float] = lambda: 0.0
     """Returns the seconds since the epoch, for timestamps that plugins write."""
@@ -43,6 +41,7 @@ class FrameworkHandle(Struct, frozen=True):
     """Records an event for a pod, given the type, reason and message."""
     metrics: Metrics = field(default_factory=Metrics)
     waiting_pods: "dict[str, WaitingPod]" = field(default_factory=dict)
+    """The pods that are waiting for plugins, by UID."""
     preempting: set[str] = field(default_factory=set)
     """The UIDs of the pods whose preemption victims are being deleted."""
     gangs: dict[str, dict[str, Pod]] = field(default_factory=dict)
@@ -65,7 +64,7 @@ class LazyPluginFactory(Struct, frozen=True):
     home: str
     needed: Callable[[Pod], bool]
     idle: str = ""
-    """Until the plugin is loaded, this text stands in for its PostFilter message when a pod is unschedulable."""
+    """The PostFilter message to show for an unschedulable pod while the plugin is not loaded."""
 
     def __call__(self, args: Any, handle: FrameworkHandle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
         module, _, name = self.home.partition(":")

@@ -86,8 +86,9 @@ class Plugin(Protocol):
         """Returns a hashable key of the pod fields that the plugin reads (KEP-5598). Pods with equal keys
         share cached results.
 
-        The key can omit the fields in ``PodSchedulingProperties``. If the plugin reads only those fields,
-        return ``()``. Return None to disable caching for this pod.
+        - The fields in ``PodSchedulingProperties`` are already covered. Return ``()`` if the plugin reads no
+          others.
+        - Return None to disable caching for this pod.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:
@@ -97,14 +98,14 @@ class Plugin(Protocol):
         """
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:
-        """Updates the cycle state after the pod ``added`` was placed on the node at index ``row``. Implement
-        this method and ``remove_pod`` if the plugin's PreFilter counts pods on other nodes.
+        """Updates the cycle state after the pod ``added`` was placed on the node at index ``row``.
 
-        Return True if the change may affect other nodes, so that Filter runs again on all nodes. Score always
-        runs again on all feasible nodes.
+        Implement ``add_pod`` and ``remove_pod`` if PreFilter counts pods on other nodes.
 
-        If PreFilter returned Skip, ``add_pod`` and ``remove_pod`` are not called, and the plugin must not
-        score. That Skip is reused for all pods with the same ``sign_pod`` result.
+        Return True to run Filter again on all nodes. Score always runs again on all feasible nodes.
+
+        Neither method is called if PreFilter returned Skip, so the plugin must not score in that case. A Skip
+        is reused for all pods with the same ``sign_pod`` key.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...

@@ -159,6 +159,7 @@ class Bucket:
                 begin = at + position
                 middle = begin + key_bytes
                 end = middle + value_bytes
+                # Reject overlapping elements, or a small file could decode to a huge size.
                 if begin < free or end > len(node):
                     raise CorruptFileError(offset + at, _BAD_ELEMENT_POSITION_MESSAGE)
                 free = end
@@ -203,6 +204,7 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
     at, last = PAGE.size, b""
     for position, key_bytes, child in BRANCH_ELEMENT.iter_unpack(node[PAGE.size : free]):
         begin = at + position
+        # Reject overlapping keys, or a small file could decode to a huge size.
         if begin < free or begin + key_bytes > len(node):
             raise CorruptFileError(offset + at, _BAD_ELEMENT_POSITION_MESSAGE)
         free = begin + key_bytes
@@ -216,11 +218,8 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """Returns the offset in a B+tree node at which the element headers end and the data begins. Raises
+    """Returns the offset at which a B+tree node's element headers end and its data begins. Raises
     CorruptFileError if the headers don't fit in the node.
-
-    Callers use the offset to reject elements that overlap, because a small file with such elements could
-    decode to a huge size.
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):

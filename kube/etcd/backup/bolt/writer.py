@@ -28,10 +28,9 @@ from kube.etcd.backup.bolt.pages import (
     encode_meta_page,
 )
 
+# With only one page per leaf, 2 KB values would leave every page half empty.
 LEAF_BYTES: Final = 4 * PAGE_BYTES
-"""The maximum size of a leaf, unless a single element is larger. Leaves span several pages, because a single
-page with one 2 KB value would be half empty.
-"""
+"""The maximum size of a leaf, unless a single element is larger."""
 ELEMENTS_PER_YIELD: Final = 500
 """How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4

@@ -1,7 +1,6 @@
 """The server side of one HTTP/2 connection (RFC 9113), as a state machine without I/O.
 
-Bytes to write are collected in ``output``. The ``wake`` callback is called when there is new output, unless a
-``receive`` call produced it.
+The caller sends the bytes in ``output`` after each ``receive`` call, and when the ``wake`` callback fires.
 
 A protocol violation ends the stream or the connection, as the RFC specifies. A client can't make the server
 use unbounded memory.
@@ -235,8 +234,8 @@ class Connection:
     def call_when_not_congested(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested.
 
-        Callbacks run one at a time. A callback that returns False lets the next one run. If it returns True,
-        its owner must send its data and then call ``wake_next_waiter``.
+        Callbacks run one at a time. Return False to let the next one run. After returning True, send your
+        data and then call ``wake_next_waiter``.
         """
         self._waiting.append(turn)
 

@@ -65,9 +65,8 @@ async def resolve_pvc(
     spec, read_only = volume.spec, set(claim.spec.access_modes) == {"ReadOnlyMany"}
     if provisioned is not None and (name := provisioned_directory_name(volume)):
         if (former := provisioned.find_legacy_directory(name)) is not None:
-            return ResolvedVolume(
-                former, read_only, is_managed=True
-            )  # an older release created this directory, and pods can write to it only with fsGroup
+            # Pods can write to a directory from an older release only if fsGroup is applied.
+            return ResolvedVolume(former, read_only, is_managed=True)
         return ResolvedVolume(provisioned.ensure_directory(name), read_only)
     if spec.host_path is not None:
         path, is_locked = resolve_host_path(spec.host_path.path, extra_mounts)

@@ -46,12 +46,12 @@ def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, boo
 
 
 async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
-    """Checks a hostPath's type, and creates the path for an ``OrCreate`` type. The commands run inside the
-    node's namespaces, because some directories, such as /run, differ from the host's.
+    """Checks a hostPath's type, and creates the path for an ``OrCreate`` type.
 
     Raises ValueError for the wrong type, or RuntimeServiceError if the path can't be created.
     """
     path, type_ = source.path, source.type or ""
+    # Run the commands inside the node, because directories such as /run differ from the host's.
     if type_:
         if type_ in _CREATE_SCRIPT_BY_TYPE:
             await run("sh", "-ec", _CREATE_SCRIPT_BY_TYPE[type_], "sh", path)
