@@ -71,11 +71,8 @@ class Scheduler:
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
-        """Creates the scheduler.
-
-        - ``lister``: returns the cached objects of a kind, for plugins. The default returns no objects.
-        - ``backoff``: the initial and maximum back-off in seconds.
-        - ``environment``: additional ``FrameworkHandle`` fields.
+        """``lister(Node)`` must return the cached Nodes, and likewise for other kinds. ``backoff`` is
+        (initial, maximum) in seconds. Other keyword arguments go to ``FrameworkHandle``.
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
@@ -248,14 +245,14 @@ class Scheduler:
         return failed
 
     def prepare_pod_for_explain(self, pod: Pod) -> Pod:
-        """Returns the pod with API defaults applied, and lets the plugins request the listers that they need
-        for it. Call this before ``explain``.
+        """Returns the pod with API defaults applied. Call this before ``explain``.
 
         Raises LookupError for a pod of another scheduler.
         """
         pod = apply_defaults(pod)
         if not pod.metadata.namespace:
             pod = replace(pod, metadata=replace(pod.metadata, namespace="default"))
+        # Let the plugins request the listers that they need for this pod.
         self._admit(pod)
         with suppress(Exception):  # a plugin failure is reported later, by the ``explain`` method
             self._pre_enqueue(pod)

@@ -53,8 +53,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Look for the kind in custom API groups first. Built-in groups come second, because they have unknown
-        # kinds only if the server is newer than this client.
+        # Discover the custom API groups first. A built-in group has unknown kinds only if the server is newer
+        # than this client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)

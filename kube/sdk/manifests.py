@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""A function that decodes a manifest item. It returns the typed object, and an error if the item has unknown
-fields. The caller should raise that error only if the server also rejects those fields.
+"""Decodes a manifest item into (typed object, error or None). The error reports unknown fields. Raise it only
+if the server rejects those fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""

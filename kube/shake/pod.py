@@ -28,14 +28,14 @@ _PROBE_SECONDS: Final = 0.05
 
 
 class OperatorPod:
-    """The operator's pod in one test run. ``cluster`` is a function that returns that run's cluster.
+    """The operator's pod in one test run.
 
-    The caller must add ``self.rule`` to the cluster's ``programs`` setting, which replaces the operator's
-    container with a placeholder.
+    The caller must add ``self.rule`` to the cluster's ``programs`` setting.
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
         self.rule = ImageRule(image=deployed.container["image"], run=self._run_placeholder_container)
+        """Replaces the operator's container with a placeholder."""
         self._deployed = deployed
         self._cluster = cluster
         self._pod: asyncio.Future[PodProgram] = asyncio.get_running_loop().create_future()
@@ -68,9 +68,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. A restart is expected, because each test
-    run restores a cluster snapshot, which restarts all non-simulated containers.
-    """
+    # Each run restores a cluster snapshot, which restarts all non-simulated containers. Wait for that
+    # restart.
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 
 

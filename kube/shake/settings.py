@@ -26,8 +26,8 @@ _RESERVED_CLUSTER_ARGS: Final = (
     "etcd_listen",
     "seed",
 )
-"""The ``Cluster`` arguments that users of ``kube shake`` may not pass. Each is either set by ``kube shake``
-itself, or would make test runs depend on each other.
+"""The ``Cluster`` arguments that users may not pass. ``kube shake`` sets some of them itself. The others
+would make test runs depend on each other.
 """
 
 
@@ -106,9 +106,7 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def baseline_quiet_seconds(self) -> float:
-        """How many seconds without writes end the first baseline run. This longer wait also applies to any
-        baseline run whose state differs from earlier runs.
-        """
+        """The seconds without writes that end a fault-free run. It ends sooner if it matches earlier runs."""
         return 4 * self.quiet
 
 

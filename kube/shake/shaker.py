@@ -148,22 +148,19 @@ class FaultTrialRunner:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports each request that RBAC denied during a failed fault-free run as a finding.
-
-        Also marks all faults as "not reached", because none could be tested. That makes ``kube shake`` fail
-        even if the user has accepted these denials as known findings.
-        """
+        """Reports a finding for each request that RBAC denied. ``run`` is a fault-free run that failed."""
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
+        # No fault could be tested. Make ``kube shake`` fail, even if the user has accepted the denials.
         record_trial_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
 
     async def _run_trials_during_baseline(self, deadline: float) -> bool:
-        """Runs the fault trials in parallel with one long run without faults, which checks whether the
-        operator acts late. If the long run disagrees with the short runs without faults, discards the trials
-        and returns False.
+        """Runs the fault trials in parallel with the fault-free runs (the baseline). Returns False if the
+        baseline proved unreliable and the trials must be repeated.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
+            # One long fault-free run checks whether the operator acts after the short runs have ended.
             patient = tasks.start(
                 self._run_test_retrying_on_lost_lease(None, is_patient=True), name="patient run"
             )
@@ -176,9 +173,8 @@ class FaultTrialRunner:
                 return False
             try:
                 faults = self._choose_faults()
-            except (
-                ShakeSetupError
-            ):  # a slow operator may have written nothing during the short runs without faults
+            except ShakeSetupError:
+                # A slow operator may have written nothing during the short fault-free runs.
                 self._discard_short_baseline_runs((await asyncio.shield(patient))[1])
                 return False
             try:
@@ -189,9 +185,8 @@ class FaultTrialRunner:
         return True
 
     def _discard_short_baseline_runs(self, patient: RecordedRun) -> None:
-        """Replaces the short runs without faults (the baseline) with the longer run ``patient``. If that run
-        failed, clears the baseline so that it is recorded again.
-        """
+        """Makes the long fault-free run ``patient`` the only baseline run."""
+        # If the long run failed, leave the baseline empty, so that it is recorded again.
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
     async def _run_fault_trials(
@@ -230,8 +225,7 @@ class FaultTrialRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # The verdict "not run" means that the trial tried a spec change, which the API server or the
-                # operator rejected. Don't count such a trial as planned.
+                # "not run" means that the API server or the operator rejected the trial's spec change.
                 if verdict == "not run":
                     skipped.add(str(fault))
                     self.result.planned -= 1
@@ -392,8 +386,8 @@ class FaultTrialRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Interleave the fault trials with the RBAC and spec-change trials, so that a short time budget covers
-        # some of each. Changes that add a field go last.
+        # Alternate between ``faults`` and ``others``, so that a short time budget covers some of each. Spec
+        # changes that add a field (rank > 2) go last.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
@@ -440,11 +434,10 @@ class FaultTrialRunner:
     async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Runs the test, and retries if the operator lost its Lease, as can happen when the host stalls.
-
-        Returns an error and the recorded run. The error is built even if the run succeeded. The caller raises
-        it only if a run without faults has failed.
+        """Runs the test, and returns (error, run). The error is for the caller to raise if a fault-free run
+        failed. It is built even for a run that succeeded.
         """
+        # Retry if the operator lost its Lease, which can happen when the host stalls.
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
                 run = await trial.run(number)
@@ -465,15 +458,13 @@ class FaultTrialRunner:
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
-        """Returns the verdict of a trial that changes the spec of a sample custom resource.
-
-        A new difference counts only if a second run confirms it. That run waits longer for the operator, and
-        reveals which fields vary between runs.
-        """
+        """Returns the verdict of a trial that changes the spec of a sample custom resource."""
         oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):
             if self._get_matching_finding(found) is not None:
                 return self._record_finding(fault, first.changed, found)
+            # A second, longer run must confirm a new difference. It also shows which fields vary between
+            # runs.
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
                 errors = [oracles.find_causal_connection_error(each, repeated) for each in (first, second)]
@@ -534,10 +525,8 @@ class FaultTrialRunner:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
-        """Returns the verdict for a run that showed no bug. It is normally "clean". It is "not confirmed" if
-        the run already differed from the fault-free runs before the fault, which could hide the fault's
-        effect.
-        """
+        """Returns "clean" or "not confirmed" for a run that showed no bug."""
+        # If the run was unusual even before the fault, that could hide the fault's effect.
         early = find_differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 

@@ -187,8 +187,8 @@ class RequestInterceptor:
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # Count the changes that the test has made so far. Include a write in flight, because the operator may
-        # react to it before the test gets the response.
+        # ``step`` counts the test's changes so far. A write in flight counts too: the operator may react
+        # before the test gets its response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -236,8 +236,8 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # Don't report this 403 as a missing RBAC permission, because it probably comes from admission.
-            # Only the privilege escalation error ("not currently held") comes from RBAC here.
+            # A 403 here probably comes from admission, so RBAC did allow the request. The exception is RBAC's
+            # privilege escalation error, "not currently held".
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
@@ -383,8 +383,8 @@ class RequestInterceptor:
 
         If the injected fault is ``hide``, drops the events and expires the watches instead.
         """
-        # Start with the kinds that the test writes, so that the operator sees a custom resource's new spec
-        # before it sees the resulting child objects.
+        # Deliver the kinds that the test writes first. The operator should see a custom resource's new spec
+        # before its child objects.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
         held = [(each, cast("InterceptedWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):

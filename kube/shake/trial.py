@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # Serving HTTPS creates 50 more objects. Enable it even in the cluster that only runs the setup, so that
-    # the later runs get those objects from that cluster's snapshot.
+    # Listen even in the setup cluster. HTTPS needs 50 more objects, which later runs can then restore from
+    # the setup's snapshot.
     if settings.uses_external_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -110,8 +110,8 @@ async def open_trial(
 ) -> AsyncIterator["FaultInjectionTrial"]:
     """Sets up a trial, and removes its cluster, processes and files on exit.
 
-    ``learned`` holds the fault-free baseline runs so far. With ``is_patient``, the run waits for the whole
-    ``--patience`` timeout, in case the operator acts late.
+    - ``learned``: the fault-free runs so far.
+    - ``is_patient``: wait out the whole ``--patience`` timeout, in case the operator acts late.
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
@@ -209,12 +209,9 @@ class FaultInjectionTrial:
         self._checkpoints: list[RecordedRun] = []
 
     async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started.
-
-        It first makes ``number`` dummy writes, to shift the resourceVersions. Any field derived from a
-        resourceVersion then varies between the fault-free baseline runs, and is therefore ignored in
-        comparisons.
-        """
+        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started."""
+        # Shift the resourceVersions by ``number``. A field derived from a resourceVersion then varies between
+        # the fault-free runs, so comparisons ignore that field.
         for _ in range(number):
             await bump_resource_version(
                 self.cluster, self.cluster.reader.resource("namespaces"), "", "default"
@@ -235,8 +232,8 @@ class FaultInjectionTrial:
             self._injection.end_fault()
             self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
-            # If the test's delete request is being held back, don't release it. The user can then inspect a
-            # replayed trial in its state before the deletion.
+            # Don't release a delete request that is being held back. After a replay, the user can then
+            # inspect the objects.
             await self.test.stop()
 
     def _observe_operator_and_test(self) -> OperatorAndTestStatus:

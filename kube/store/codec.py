@@ -65,12 +65,9 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 
 
 def encode_entry_payload(data: object) -> bytes:
-    """Encodes a log entry's payload, or raises CodecError.
+    """Encodes a log entry's payload: None, a request or a ConfChange. Raises CodecError on failure.
 
-    Valid payloads are:
-    - None
-    - a request whose puts have no ``note`` (an in-process object attached by the writer)
-    - a ConfChange whose context is None or a tuple of MemberInfo
+    A request's puts must have no ``note``. A ConfChange's context must be None or a tuple of MemberInfo.
     """
     try:
         return _encode(data)

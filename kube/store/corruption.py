@@ -38,13 +38,12 @@ async def find_corrupt_members(
 def find_divergent_members(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
     """Returns the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)`` if there is no
     majority.
-
-    Hashes are comparable only if they have the same compact revision. Only the members with the most common
-    compact revision are compared (the newest one, if there is a tie).
     """
     compactions = Counter(made.compact_revision for made in hashes.values())
     if not compactions:
         return ()
+    # Hashes are comparable only at the same compact revision. Pick the most common one, and the newest in a
+    # tie.
     compared = max(compactions, key=lambda revision: (compactions[revision], revision))
     comparable = {member: made.hash for member, made in hashes.items() if made.compact_revision == compared}
     (most, count), *others = Counter(comparable.values()).most_common()

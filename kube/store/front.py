@@ -49,8 +49,8 @@ SWEEP_INTERVAL_SECONDS = 0.5
 WATCHES_PER_ITERATION = 256
 """The maximum number of watches that receive postponed events in one event loop iteration (see ``mvcc.watchable``)."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
-"""The limit on the total size of uncommitted requests, in bytes. Once it is reached, new requests wait. This
-also bounds the Raft leader's input queue.
+"""New requests wait while the uncommitted requests total this many bytes. That also bounds the Raft leader's
+input queue.
 """
 HASH_PAUSE = 0.02
 """Seconds to pause between hashing steps in a corruption check, so that the check uses only about 10% of the
@@ -123,9 +123,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """The futures of callers that are waiting for a leader change. They are also resolved periodically,
-        so that the callers can time out.
-        """
+        """One future per caller that waits for a leader change."""
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
         self._closed = False
@@ -471,12 +469,13 @@ class StoreFrontend(MemberObserver, ABC):
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
-                # A term of 0 means that no leader accepted the proposal. NoLeaderError tells the caller that
-                # such a proposal will never be applied.
+                # Term 0 means that no leader accepted the proposal. NoLeaderError promises that it will never
+                # be applied.
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()
             self._after_request_timeout_check()
+            # Wake the callers that wait for a leader change, so that they can time out.
             self._wake_all_waiters()
 
     def _after_request_timeout_check(self) -> None:

@@ -82,8 +82,8 @@ class Event(msgspec.Struct, frozen=True):
     prev_kv: KeyValue | None = None
     """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
-    """An arbitrary object that the writer attached to its put request. It is missing from events that are
-    replayed from history or delivered in another process.
+    """The ``note`` of the put request. None if the event is replayed from history or delivered in another
+    process.
     """
 
     @property
@@ -194,8 +194,8 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
     ignore_lease: bool = False
     """Whether to keep the current lease, in which case the key must exist."""
     note: object | None = None
-    """An arbitrary object that in-process watches receive with this put's event. It is never persisted, and
-    is dropped once the event is sent or the request fails.
+    """Any object to pass to in-process watches along with this put's event. The object is never persisted.
+    The store drops it after sending the event, or if the request fails.
     """
 
 
@@ -458,16 +458,14 @@ class Watcher(Protocol):
         sink: WatchSink | None = None,
         patient: bool = False,
     ) -> WatchStream:
-        """Watches the keys in [key, range_end), starting at ``start_revision``. Revision 0 means only future
-        changes.
+        """Watches the keys in [key, range_end) from ``start_revision`` on. Revision 0 means from now on.
 
-        If the revision has been compacted, the stream or sink receives CompactedError. If it is in the
-        future, the watch waits for it.
-
-        - ``sink``: is called with each batch. An in-process store delivers past events before this call
+        - ``start_revision``: the watch waits for a future revision. A compacted revision sends CompactedError
+          to the stream or sink.
+        - ``sink``: is called with each batch. An in-process store delivers past events before ``watch``
           returns.
-        - ``patient``: lets the store delay events by a few loop iterations if many watches share the range,
-          so that writers need not wait.
+        - ``patient``: if many watches share the range, events may come a few loop iterations late. Writers
+          then need not wait.
         - ``progress_notify``: sends an empty batch after 10 s without other deliveries.
         """
         ...

@@ -1,10 +1,8 @@
 """One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``Member.handle`` feeds inputs to Raft, then persists, sends and applies the results, without blocking. It
-returns True if a disk sync or a large snapshot restore must happen first. The caller
-(``kube.actors.store_member``) then awaits ``fsync_and_resume_member``.
-
-Inputs that arrive during that wait are batched, so that they share the next disk sync.
+``Member.handle`` processes inputs and never blocks. If it returns True, the caller must await
+``fsync_and_resume_member``. That call syncs the disk or restores a large snapshot. Inputs that arrive
+meanwhile share the next disk sync.
 """
 
 import asyncio
@@ -488,11 +486,7 @@ class Member:
             self.pruning = True
 
     def _execute_entries(self, entries: list[Entry]) -> list[tuple[PendingProposal, object]]:
-        """Applies log entries to the state machine, and returns (proposal, result) pairs.
-
-        If several members run in this process, only the first to apply an entry returns its proposal, so that
-        the client gets one response.
-        """
+        """Applies log entries to the state machine, and returns (proposal, result) pairs."""
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending
         results: list[tuple[PendingProposal, object]] = []
@@ -505,6 +499,8 @@ class Member:
                 if data is None:
                     continue
                 result = self._apply_membership_change(data) if type(data) is ConfChange else apply(data)
+                # The members in this process share ``pending``. Only the first to apply the entry finds the
+                # proposal, so the client gets one response.
                 proposal = pending.pop((term, entry.index), None) if pending else None
                 if kv.journal:
                     watches.queue_events_for_new_changes(None if proposal is None else proposal.notes)

@@ -29,15 +29,12 @@ LEARNER_READY_FRACTION = 0.9
 
 
 class MemberTable(msgspec.Struct, frozen=True):
-    """The store's members, sorted by ID. ``removed`` holds the sorted IDs of former members, which can't be
-    reused.
-
-    A Raft configuration change that adds or updates a member carries the MemberInfo in its ``context`` field.
-    An ADD_NODE change without a MemberInfo promotes a learner.
-    """
+    """The store's current and former members."""
 
     members: tuple[MemberInfo, ...] = ()
+    """Sorted by ID."""
     removed: tuple[int, ...] = ()
+    """The sorted IDs of former members. They can't be reused."""
 
     @classmethod
     def from_members(cls, members: Iterable[MemberInfo], removed: Iterable[int] = ()) -> Self:
@@ -64,6 +61,8 @@ class MemberTable(msgspec.Struct, frozen=True):
 
     def with_change(self, change: ConfChange) -> "MemberTable":
         """Returns a new table with the change applied. Raises the same errors as ``validate_change``."""
+        # ``context`` holds the MemberInfo of each added or updated member. An ADD_NODE change without a
+        # MemberInfo promotes a learner.
         context = change.context if isinstance(change.context, tuple) else ()
         infos = {info.id: info for info in context}
         table = self

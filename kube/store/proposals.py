@@ -1,10 +1,10 @@
 """Tracks Raft proposals that are waiting for their log entry to be applied.
 
-An accepted proposal is identified by the term and index of its log entry, which Raft never reuses. The first
-member in this process that applies the entry returns the result.
+A proposal is identified by its entry's (term, index), which Raft never reuses. The first member in this
+process to apply the entry returns the result.
 
-Once an entry from a newer term has been applied, the proposals still pending from older terms are lost for
-good, so they are retried. A proposal that merely timed out is not retried, because it may still be applied.
+A proposal is retried only if it is certainly lost. For example, a pending proposal of term 3 is lost once an
+entry of term 4 has been applied. After a mere timeout, the proposal may still be applied.
 """
 
 import asyncio
@@ -19,20 +19,18 @@ from kube.store.requests import Request
 
 
 class PendingProposal(msgspec.Struct, eq=False):
-    """A request that is waiting to be applied.
-
-    - ``owner``: the only member that may append the request to the log.
-    - ``term``: the term of the request's log entry, or 0 until it is appended.
-    - ``deadline``: when the request times out, as a count of the store's periodic timeout checks.
-    """
+    """A request that is waiting to be applied."""
 
     request: Request | ConfChange
     size: int
     notes: Mapping[bytes, object] | None
     future: "asyncio.Future[object]"
     deadline: int
+    """The request times out once the store has run this many periodic timeout checks."""
     owner: object | None = None
+    """The only member that may append the request to the log."""
     term: int = 0
+    """The term of the request's log entry, or 0 until it is appended."""
     index: int = 0
 
     def set_result(self, result: object) -> None:

@@ -42,11 +42,10 @@ class IdleRaftTickPauser:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Reports a new request to the store. If Raft ticks are paused, checks one tick interval later
-        whether they must resume. Most requests finish before then and need no ticks.
-        """
+        """Reports a new request to the store, which may need paused Raft ticks to resume."""
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True
+            # Check only after one tick interval. Most requests finish before then and need no ticks.
             self._schedule_wakeup(self._tick)
 
     def close(self) -> None:

@@ -27,14 +27,13 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""How many log entries a follower may lag behind the leader (``Config.thrifty``). Allowing a lag lets the
-leader send entries in batches instead of one by one.
+"""How many log entries a follower may lag behind, so that the leader can send them in batches.
 
 The lag is safe, because all members run in one process and fail together.
 """
 CATCH_UP_SECONDS = 8.0
 """The delay before lagging Raft followers are brought up to date. It is long, so that followers don't wake
-for every kubelet heartbeat. If the store is in memory only, each write restarts the delay.
+for every kubelet heartbeat.
 """
 
 
@@ -151,22 +150,18 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_raft_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
-        """Returns whether a Raft tick should advance this member's election timer.
-
-        The timer is paused in two cases:
-        - The leader is another member and is waiting for its disk.
-        - So many members are waiting for their disks that the rest can't form a quorum.
-
-        An election would not help then, because a new leader would wait for the same disks.
-        """
+        """Returns whether a Raft tick should advance this member's election timer."""
         if self.directory is None:
             return True
+        # Pause the timer while members wait for their disks. A new leader would wait for the same disks.
         settling = 0
         for replica in self._replicas.values():
             if replica.member is not None and replica.member.unsettled:
+                # The leader is only waiting for its disk, and needs no replacement.
                 if replica is self._leader and replica.id != id_:
                     return False
                 settling += 1
+        # The members that are not waiting must form a quorum.
         return len(self.voters) - settling >= self._quorum
 
     def _on_raft_activity(self) -> None:
@@ -208,6 +203,7 @@ class InProcessFrontend(StoreFrontend):
         elif self.directory is not None:
             self._catch_up_at = min(self._catch_up_at, now + CATCH_UP_SECONDS)
         elif applied != self._seen_index or self._catch_up_at == math.inf:
+            # In a store without a disk, each write restarts the delay.
             self._catch_up_at, self._seen_index = now + CATCH_UP_SECONDS, applied
         return max(0.0, self._catch_up_at - now)
 
@@ -257,11 +253,7 @@ class InProcessFrontend(StoreFrontend):
         return member
 
     def get_linearizable_member_nowait(self) -> Member | None:
-        """Returns the leader if it can serve a linearizable read right away, otherwise None.
-
-        It can do so if a majority of the members has seen no newer term, because then no other leader can
-        have committed a write.
-        """
+        """Returns the leader if it can serve a linearizable read right away, otherwise None."""
         member = self.serving
         if member is None:
             return None
@@ -270,6 +262,7 @@ class InProcessFrontend(StoreFrontend):
         for replica in self._replicas.values():
             if replica.term <= term:
                 agreed += 1
+        # If a majority has seen no newer term, no other leader can have committed a write.
         return member if agreed >= self._quorum else None
 
     # ---- corruption checks and shutdown

@@ -15,8 +15,8 @@ from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 CATCH_UP_BATCH_SIZE = 2_000
 """The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
-"""A watch fails with SlowWatcherError if it has more unread events than this. Their total size, excluding
-replayed history, is limited by ``MAX_BYTES``.
+"""A watch fails with SlowWatcherError if it has more unread events than this. It also fails if its unread
+events exceed ``MAX_BYTES``, not counting replayed history.
 """
 PROGRESS_SECONDS = 10.0
 """A watch with ``progress_notify`` gets a bookmark after at most this many seconds without other batches."""
@@ -54,7 +54,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """How many periodic bookmark checks have passed since this watch last received events or a bookmark."""
+        """The number of ``send_bookmarks_to_idle_watches`` calls since this watch last received anything."""
         self.over = False
         self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
@@ -84,8 +84,8 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # Remember the latest revision from which the watch can resume without missing events. The
-            # revision of its last event may be so old that it has been compacted.
+            # Resume from the latest safe revision. The revision of the watch's last event may already be
+            # compacted.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
@@ -276,15 +276,13 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def send_bookmarks_to_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each idle watch that requested ``progress_notify``, and removes closed watches.
-
-        A watch counts as idle once it has received nothing during ``quiet_limit`` calls of this method.
-        """
+        """Sends a bookmark to each idle watch with ``progress_notify``, and removes closed watches."""
         for subscription in tuple(self._all):
             if subscription.over:
                 self._all.pop(subscription, None)
                 continue
             subscription.quiet_sweeps += 1
+            # A watch is idle after ``quiet_limit`` calls of this method without a delivery.
             if subscription.progress_notify and subscription.quiet_sweeps >= quiet_limit:
                 subscription.request_progress()
 

@@ -13,9 +13,7 @@ from typing import Final, Self
 CHECK_INTERVAL_SECONDS: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The watchdog closes a request's connection once this many checks have found the request waiting on the
-blocked event loop.
-"""
+"""If a request waits on the blocked event loop for this many checks, its connection is closed."""
 _DEBUGGER_FILE_NAMES: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _MAX_REPORTED_FRAMES: Final = 12

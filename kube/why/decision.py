@@ -137,7 +137,7 @@ async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
     """Replays the scheduling of the pod at a resourceVersion. ``chosen`` is the node that the real scheduler
-    picked. The replay ignores PVC selected-node annotations that name this node.
+    picked.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load_cluster_state()
@@ -154,15 +154,14 @@ async def _replay_before_nomination(
     earlier: UnboundPodState | None,
     node: str,
 ) -> tuple[str, SchedulerReplay, Explanation] | None:
-    """Replays the scheduling decision on ``earlier``, the cluster state from before the pod got a nominated
-    node. Returns (resourceVersion, replay, explanation).
-
-    This is for pods that were nominated while they waited for volumes or devices. If the pod did not fit on
-    ``node`` in that state, the nomination came from preemption instead, and the result is None.
+    """Replays the decision on ``earlier``, the cluster state before the pod got a nominated node. Returns
+    (resourceVersion, replay, explanation) or None.
     """
     if earlier is None or earlier.pod is None:
         return None
     replay, explanation = await repeat(earlier.pod, earlier.resource_version, node)
+    # If the pod already fit, it was nominated only to wait for volumes or devices. Otherwise the nomination
+    # came from preemption.
     if any(each.name == node for each in explanation.feasible_nodes()):
         return earlier.resource_version, replay, explanation
     return None

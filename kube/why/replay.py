@@ -37,14 +37,12 @@ class SchedulerReplay:
         *,
         chosen: str = "",
     ) -> None:
-        """``resource_version`` selects the cluster state to replay, and "" means the current state.
-        ``chosen`` is the node that the real scheduler picked. The replay ignores the selected-node
-        annotations on PVCs that name this node.
-        """
+        """``resource_version`` selects the cluster state to replay, and "" means the current state."""
         self._client = client
         self._pod = pod
         self._version = resource_version
         self._chosen = chosen
+        """The node that the real scheduler picked. See ``_without_selected_node``."""
         self._caches: dict[type[Any], Indexer[Any]] = {}
         """A cache for each kind that a plugin has requested."""
         self._read: set[type[Any]] = set()
@@ -106,16 +104,13 @@ class SchedulerReplay:
             await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Returns the PVC without the selected-node annotation, if the scheduler added it for the pod being
-        explained.
-
-        The scheduler annotates PVCs before it binds the pod, so the annotation can exist while the pod is
-        still unbound.
-        """
+        """Returns the PVC as it was before the scheduler picked a node for this pod."""
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)
         if not is_own or meta.annotations.get(SELECTED_NODE) != self._chosen:
             return claim
+        # The scheduler sets the selected-node annotation before it binds the pod. So the replayed state may
+        # already have the annotation.
         kept = {key: value for key, value in meta.annotations.items() if key != SELECTED_NODE}
         return replace(claim, metadata=replace(meta, annotations=kept))
 

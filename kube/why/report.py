@@ -49,8 +49,7 @@ async def describe_last_state(
     report = _UnreadyReportBuilder(client, logs, namespace)
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
-        # ``last`` is also None if the wait timed out before the server responded, so check whether the object
-        # exists.
+        # Check that the object is really missing. The wait may have timed out before the server responded.
         if last is None:
             listed = await client.list(
                 resource, namespace=namespace, field_selector=fields.equality_selector("metadata.name", name)

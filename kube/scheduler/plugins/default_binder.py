@@ -42,9 +42,8 @@ class DefaultBinder:
             try:
                 await self._client.bind(binding)
             except ApiError as error:
-                is_unknown = is_unknown or _bind_may_have_succeeded(
-                    error
-                )  # once true, this stays true: an earlier request may still bind the pod
+                # A request that failed earlier may still bind the pod, so never reset ``is_unknown``.
+                is_unknown = is_unknown or _bind_may_have_succeeded(error)
                 if retries == len(_RETRY_DELAYS) or not _is_transient(error):
                     return Status(Code.UNKNOWN if is_unknown else Code.ERROR, (str(error),))
             else:

@@ -48,11 +48,10 @@ PREEMPTION_NOT_HELPFUL_STATUS: Final = unresolvable("Preemption is not helpful f
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
-    """Returns whether a preempted pod of lower priority is still terminating on the node, so that the pending
-    pod should wait. Always False if preemption can't help on that node.
-    """
+    """Returns whether the pending pod should wait for a preempted pod to terminate on the node."""
     trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
+    # Waiting is pointless if preemption can't help on this node.
     if row is None or rejected.status_for_node(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
         return False
     priority = priority_of(trial.info.pod)
@@ -69,13 +68,13 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _PreemptionCandidateCache(Struct):
-    """Caches each node's preemption result, along with the node's version to detect stale entries. The search
-    for candidates starts at node index ``first``.
-    """
+    """Caches each node's preemption result."""
 
     state: Any
     first: int
+    """The index of the node at which the search starts."""
     answers: dict[int, tuple[int, PreemptionCandidate | Status]] = field(default_factory=dict)
+    """Maps a node's index to (node version, result). The version reveals stale results."""
 
 
 _UNCACHED_RESULT: Final = (-1, NO_VICTIMS)
@@ -103,9 +102,7 @@ class DefaultPreemption:
         return _PREEMPTION_IN_PROGRESS if pod.spec.scheduling_group is None else _GROUP_PREEMPTION_IN_PROGRESS
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """Returns no events. The scheduler itself requeues a preempting pod once it has asked for the victims
-        to be deleted.
-        """
+        """Returns no events, because the scheduler itself requeues a pod after preemption."""
         return ()
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface
@@ -200,8 +197,8 @@ class DefaultPreemption:
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # Don't reuse cached results if PodGroups exist. Preempting one pod may then evict its whole group, so
-        # the result for one node also depends on other nodes.
+        # Preempting a pod of a PodGroup may evict pods on other nodes too. So don't reuse per-node results
+        # while PodGroups exist.
         if known is None or known.state != state or self._handle.gangs:
             known = _PreemptionCandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:

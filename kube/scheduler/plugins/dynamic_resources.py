@@ -67,8 +67,8 @@ class _ClaimsState(Struct, eq=False):
     shared: list[str] = field(default_factory=list)
     """The UIDs of claims that were just allocated for another pod of the same PodGroup."""
     held: list[str] = field(default_factory=list)
-    """The UIDs of the claims whose devices are reserved for this pod in the scheduler's memory. That
-    reservation ends when the allocation is written to the API server, or in Unreserve.
+    """The UIDs of the claims whose devices are held in memory for this pod. Writing the allocation to the API
+    server ends the hold, and so does Unreserve.
     """
     written: dict[str, ResourceClaim] = field(default_factory=dict)
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""

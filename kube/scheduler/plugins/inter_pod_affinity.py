@@ -177,17 +177,12 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable.
-
-        The change may help if the assigned pod:
-        - starts to match the affinity of ``pod``
-        - stops having an anti-affinity conflict with ``pod``
-        - stops matching the affinity of ``pod``, while ``pod`` matches its own affinity. If no other pod
-          matches, ``pod`` may then go anywhere.
-        """
+        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable."""
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (
+            # The assigned pod now satisfies the affinity of ``pod``.
             (after and not before)
+            # The last matching pod may be gone. Then a pod that matches its own affinity can go anywhere.
             or (before and not after and self._satisfies_affinity(pod, pod))
             or (self._has_anti_affinity_conflict(pod, old) and not self._has_anti_affinity_conflict(pod, new))
         )

@@ -15,18 +15,15 @@ _UNREACHABLE_DOMAIN_SIZE: Final = 1 << 40
 
 
 class TopologyDomainCounts:
-    """Holds one count per topology domain, such as per zone. Nodes without the topology label belong to
-    domain 0, whose count stays 0.
-
-    ``reach`` is the minimum number of nodes that a domain must have for ``add`` to report that other nodes
-    are affected.
-    """
+    """Holds one count per topology domain, such as per zone."""
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
         self._column = column
         self._reach = reach
+        """``add`` always returns False for a domain with fewer nodes than this."""
         self.of_row: Ints = column.codes
         self.numbers: Ints = np.zeros(len(column.values), np.int64)
+        """The count of each domain. Domain 0 holds the nodes without the topology label, and stays at 0."""
 
     def add(self, row: int, number: int) -> bool:
         """Adds ``number`` to the count of the domain that contains the node at index ``row``. Returns whether
@@ -72,12 +69,12 @@ class AffinityCounts:
         self.liked: dict[str, TopologyDomainCounts] = {}
         """The summed weights of the matching preferred (anti-)affinity terms, by topology key."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """Each entry pairs some affinity terms of the pending pod with the counters to update for every
-        existing pod that matches all of those terms.
+        """Pairs of (terms of the pending pod, counters). An existing pod adds to the counters if it matches
+        all the terms.
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """Maps the affinity terms of an existing pod to the per-domain counters that such a pod adds to. Only
-        terms that match the pod being scheduled are included.
+        """The counters that an existing pod adds to because its own terms match the pending pod. The key
+        identifies that pod's terms.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_terms_match_pod(terms.affinity, pod)
@@ -105,9 +102,10 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # ``reach`` is the smallest topology domain, in nodes, in which a pod change can affect other
-            # nodes. It is 1 for required affinity, because adding the first or removing the last matching pod
-            # affects all nodes (see ``only_pod_matching_own_affinity``).
+            # How many nodes must a domain have before a pod in it affects other nodes?
+            # - Required affinity: 1. The first matching pod affects all nodes (see
+            #   ``only_pod_matching_own_affinity``).
+            # - Required anti-affinity: 2. A pod affects only its own domain.
             reach = 1 if by_key is self.wanted else _UNREACHABLE_DOMAIN_SIZE if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight

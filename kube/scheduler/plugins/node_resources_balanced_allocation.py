@@ -68,9 +68,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _precompute_node_balance_scores(self, rows: list[int] | None) -> None:
-        """Precomputes the part of each node's score that is the same for all pods: 50 minus the node's
-        current balance score. ``rows`` holds the indexes of the nodes to update, or is None for all nodes.
-        """
+        """Updates the nodes at the indexes ``rows``, or all nodes if ``rows`` is None."""
+        # This part of a node's score is the same for all pods: 50 minus the node's current balance score.
         usage = self._usage
         if rows is None:
             fractions = [

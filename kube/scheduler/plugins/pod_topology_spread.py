@@ -77,9 +77,7 @@ class SpreadCounts:
         eligible node are included.
         """
         self._least: int | None = None
-        """The global minimum: the lowest pod count of any domain. None (treated as 0) if there are fewer
-        domains than minDomains.
-        """
+        """The lowest pod count of any domain. None if there are fewer domains than minDomains."""
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
@@ -131,8 +129,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # The maximum number of pods per domain changes by at most one. That affects only the domains whose
-        # pod count equals the old or the new maximum, whichever is higher.
+        # The limit of pods per domain moves by at most one. If it moves between 3 and 4, for example, only
+        # the domains with 4 pods get a different result.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_result_per_domain()
             changed = np.flatnonzero(old != self.verdicts).tolist()

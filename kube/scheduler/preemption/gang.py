@@ -85,9 +85,7 @@ class GangPreemption:
         return self._select_victims(lower)
 
     def _is_terminating_victim(self, unit: PreemptionVictimGroup) -> bool:
-        """Returns whether a preempted pod in ``unit`` is still terminating on one of the nodes nominated for
-        the pending gang.
-        """
+        """Returns whether a victim in ``unit`` is still terminating on one of the gang's nominated nodes."""
         nominated = self._gang.nominated
         return bool(nominated) and any(
             is_preempted(pod)

@@ -34,18 +34,13 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_UNSCHEDULABLE_SECONDS: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""An idle scheduler retries pods before their back-off ends, until there have been this many rejections since
-the last cluster event. Without the limit, each event would retry all waiting pods, which takes quadratic
-time.
-"""
+"""After this many rejections since the last cluster event, an idle scheduler stops retrying pods early."""
 _MAX_EVENTS: Final = 256
 """The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
 skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""To save memory, a cluster event is not kept if the previous version of its object exceeds this size. A pod
-that was being scheduled during such an event goes straight to back-off if the attempt fails.
-"""
+"""To save memory, a cluster event is not kept if its old object is larger than this."""
 
 _SUBQUEUES_WAITING_FOR_EVENTS: Final = (UNSCHEDULABLE, GATED)
 """The parts of the queue in which pods wait for events."""
@@ -73,8 +68,8 @@ class SchedulingQueue:
         self._pods: dict[str, QueuedPod] = {}
         self._active = PodHeap(self._pods)
         self._failed = PodHeap(self._pods)
-        """Pods for which a plugin raised an error while they were entering the active queue. They have their
-        own heap, because they may have no sort key.
+        """Active pods for which a plugin raised an error. They may have no sort key, so they need their own
+        heap.
         """
         self._backoff = BackoffQueue(self._pods, initial_backoff, max_backoff)
         self._unschedulable = UnschedulablePods(self.hints)
@@ -159,6 +154,8 @@ class SchedulingQueue:
         if self.counts[BACKOFF]:
             self.flush_backoff(now)
         queued = self._failed.pop() or self._active.pop()
+        # An idle scheduler retries pods before their back-off ends. Without a limit, each event would retry
+        # all waiting pods, which takes quadratic time.
         if queued is None and self._rejections < MAX_EARLY_REJECTIONS:
             queued = self._backoff.pop_pod_still_backing_off()
         return None if queued is None else self._start_scheduling_attempt(queued)
@@ -251,6 +248,7 @@ class SchedulingQueue:
         if self.counts[IN_FLIGHT] and (old is None or estimate_size_bytes(old) <= _MAX_EVENT_BYTES):
             self._recent.append((event, old, new))
         else:
+            # Pods that are being scheduled miss this event. If they fail, they go straight to back-off.
             self._recent.clear()
         if not self._unschedulable:
             return 0

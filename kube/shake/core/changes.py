@@ -166,9 +166,8 @@ def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[
 
 
 def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
-    """Yields (key or index, schema, is optional) for each field or item of ``value`` that a test may change
-    or add. For a list or map, these are only its last entry and one new entry.
-    """
+    """Yields (key or index, schema, is optional) for each field or item that a test may change or add."""
+    # For a list or a map, yield only the last entry and one new entry.
     if isinstance(value, list):
         if value:
             yield len(value) - 1, schema.get("items", {}), len(value) > schema.get("minItems", 0)

@@ -20,9 +20,7 @@ _NUMBER: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 
 
 def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict[str, str]:
-    """Returns the log lines that report a failed connection to a pod or Service. The key is the line without
-    times, IDs and other numbers, so that runs can be compared.
-    """
+    """Returns the log lines that report a failed connection to a pod or Service."""
     # "<address>" matches pod and Service IPs, because ``mask_text`` below replaces IPs in the cluster's
     # ranges with that string.
     patterns = ["<address>", r"\.svc\b"]
@@ -35,5 +33,6 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
     for line in filter(_FAILURE.search, run.log.splitlines()):
         masked = masks.mask_text(_DNS_SERVER.sub("", line), run.suffixes)
         if host.search(masked):
+            # Strip times, IDs and other numbers from the key, so that runs can be compared.
             found[_NUMBER.sub("", masked)] = line
     return found

@@ -82,10 +82,10 @@ def find_manager_image(objects: Sequence[Json]) -> str | None:
 def prepare_operator_deployment(
     objects: Sequence[Json], image: str, fits: Callable[[str], bool]
 ) -> OperatorDeployment:
-    """Finds the operator's container and adapts it so that the operator can be killed and restarted.
+    """Adapts the operator's container so that the operator can be killed and restarted.
 
-    ``fits`` returns whether an image name is the operator's. Raises ValueError unless exactly one container
-    has such an image.
+    ``fits(name)`` must be true for the operator's image. Raises ValueError unless exactly one container
+    matches.
     """
     containers = list(_iter_workload_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]

@@ -1,13 +1,9 @@
-"""The state machine that drives one run of the operator's test. It takes status updates and clock ticks, and
-returns commands.
+"""The state machine for one run of the operator's test. It takes status updates and clock ticks, and returns
+commands.
 
     CONNECTING -> WARMING_UP -> TESTING -> SETTLING -> (DOUBTING ->) SETTLED
 
-- SETTLING waits for writes to stop, and compares the cluster state with that of the fault-free runs.
-- DOUBTING waits longer if the states differ. A write leads back to SETTLING.
-- SETTLED leads back to TESTING if the test was only paused for the comparison.
-
-The clock nearly stops while the server or a process is busy, so that a slow host can't fail a trial.
+``TrialPhase`` describes the phases. A write during DOUBTING leads back to SETTLING.
 """
 
 from enum import Enum, auto
@@ -19,9 +15,7 @@ from kube.shake.core.injection import FaultInjectionState, FaultStage
 from kube.shake.core.records import OperatorTiming
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
-"""The number of clock ticks in one quiet period, which is the time without writes after which the cluster
-counts as settled.
-"""
+"""The cluster counts as settled after a quiet period without writes. That period lasts this many ticks."""
 _BUSY_TICK_FRACTION: Final = 0.1
 """While the API server or a process is busy, the trial's clock runs at this fraction of its normal speed. If
 it stopped entirely, a run with a constantly busy operator would never end.
@@ -35,8 +29,8 @@ _MAX_TOTAL_LAG_SECONDS: Final = 10.0
 delays could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""Limits how long the ``hide`` fault keeps a short-lived object state from the operator, as a multiple of
-that state's usual lifetime. A longer fault could make the test time out.
+"""The ``hide`` fault may keep a state that usually lasts 2 s from the operator for 10 * 2 s. Any longer, and
+the test could time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """Replaces ``_MAX_HIDDEN_LIFETIMES`` while the test is not running. It limits how long watch events are
@@ -55,8 +49,8 @@ _TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
 NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
-"""The message for a test that failed after watch events were hidden from the operator for a long time. The
-test may just have timed out, so it is rerun with a shorter delay instead of being reported as a bug.
+"""The test failed after watch events were hidden from the operator for a long time. That may be a mere
+timeout, so the test is rerun with a shorter delay.
 """
 
 
@@ -74,6 +68,7 @@ class TrialPhase(Enum):
     the operator is backing off or a timer is pending.
     """
     SETTLED = auto()
+    """The cluster state was compared with the fault-free runs. A paused test returns to TESTING."""
 
 
 class TrialCommand(Enum):
@@ -91,8 +86,8 @@ class TrialCommand(Enum):
     ``record_baseline_comparison``.
     """
     CHECKPOINT = auto()
-    """Record the cluster state before the test deletes an object. The delete request waits meanwhile, and
-    continues afterwards unless the run has failed.
+    """Record the cluster state while the test's delete request is held back. Then release the request, unless
+    the run has failed.
     """
     FINISH = auto()
 
@@ -158,9 +153,7 @@ class TrialStateMachine:
         """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUT_MULTIPLIER * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """The time by which the operator should have started. Until then, a lack of writes does not mean that
-        the cluster has settled.
-        """
+        """When the operator should have finished starting. Time without writes counts only from then on."""
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
         self._lag_seconds_left = _MAX_TOTAL_LAG_SECONDS
@@ -176,6 +169,7 @@ class TrialStateMachine:
         """Advances the run's clock by one tick. ``changes`` is the number of writes so far that changed an
         object. Raises RunFailedError if objects never stop changing.
         """
+        # Nearly stop the clock while anything is busy, so that a slow host can't fail a trial.
         self._now += self.tick_seconds * (_BUSY_TICK_FRACTION if is_busy else 1)
         if changes > self._changes:
             self._changes = changes
@@ -187,15 +181,16 @@ class TrialStateMachine:
                 raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
     def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
-        """Records whether the cluster's state matches the baseline runs, which had no faults (``is_usual``).
+        """Records the result of a COMPARE command.
 
-        ``timers`` is the seconds until pending timers may have changed the state. ``period`` is the
-        operator's measured polling period.
+        - ``is_usual``: whether the cluster state matches the fault-free runs.
+        - ``timers``: for how many seconds pending timers may still change the state.
+        - ``period``: the operator's measured polling period.
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # If the operator's polling period is much longer than at the last check, wait for a few more polls.
-        # The true period may be even longer, because measuring may have begun between two polls.
+        # If the measured polling period has grown a lot, wait for a few more polls. The measurement may have
+        # begun between two polls, and so still be too short.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4

@@ -32,7 +32,7 @@ _ALWAYS_IGNORED: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    # A ControllerRevision copies its owner's annotations when it is created, so they depend on timing.
+    # These annotations depend on timing: they are a copy of the owner's annotations at one moment.
     "ControllerRevision:metadata.annotations",
     "apiVersion",
     "metadata.managedFields",

@@ -1,5 +1,4 @@
-"""Checks that an operator reaches the same cluster state for a custom resource's spec, whatever the spec was
-before.
+"""Checks that updating a custom resource leads to the same cluster state as creating it with the new spec.
 
 The checks come from the operator testing tool Acto. They inject no faults.
 """
@@ -27,9 +26,7 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""Patterns for the objects and fields that record past changes. They are ignored when an updated custom
-resource is compared with a newly created one.
-"""
+"""The objects and fields that record past changes. Comparisons of an update with a creation ignore them."""
 _UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
@@ -74,9 +71,10 @@ class UpdateVersusCreateComparer:
     def find_differences(
         self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
     ) -> list[Difference]:
-        """Returns the differences that occur in all ``experiments``, which are repeated tests of one spec
-        change. The tests in ``beside`` are not checked, and only supply more cluster states to compare
-        against.
+        """Returns the differences that occur in all ``experiments``. Each experiment tests the same spec
+        change.
+
+        ``beside`` holds further experiments, which only supply expected cluster states.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -88,26 +86,20 @@ class UpdateVersusCreateComparer:
     def find_causal_connection_error(
         self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
     ) -> str:
-        """Returns a line from the operator's log about a failed connection to a simulated pod, if that
-        failure may explain the state differences in ``found``. Otherwise returns "".
-
-        Many operators log such errors all the time and still work, so an error counts in only two cases:
-        - The error is new: it was logged neither before the spec change nor in a run that began with the
-          changed spec.
-        - A workload differs, and the operator has not tried to write any workload of that kind.
-
-        A connection error never explains a crash or an RBAC denial.
-        """
+        """Returns a connection error from the operator's log that may explain ``found``, or ""."""
         changed, fresh = experiment.changed, experiment.fresh
+        # A failed connection to a simulated pod never explains a crash or an RBAC denial.
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
-        # The test first changes the spec (step 0) and then reverts it (step 1). Only errors up to the first
-        # step that shows a difference can have caused that difference.
+        # Step 0 changes the spec, and step 1 reverts it. Ignore errors logged after the first difference.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         errors = find_failed_connections(after, self._masks)
         written = {each.ref.kind for each in after.writes[len(before.writes) :] if each.by == "operator"}
+        # Any error counts if, say, a StatefulSet differs and the operator tried to write no StatefulSet.
         if not any(f": {kind} " in each.what for each in found for kind in _WORKLOADS - written):
+            # Many operators log such errors all the time and still work. So drop the errors that also occur
+            # before the spec change, or with a newly created resource.
             for run in filter(None, (changed.checkpoints[0], fresh)):
                 for key in find_failed_connections(run, self._masks):
                     errors.pop(key, None)
@@ -141,20 +133,18 @@ class UpdateVersusCreateComparer:
     def _compare_states(
         self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
     ) -> Iterator[Difference]:
-        """Yields the differences between the ``expected`` and ``reached`` cluster states.
-
-        Only objects written by the operator or the test are compared. Other objects, such as old ReplicaSets
-        and PVCs, are often left behind on purpose.
-        """
+        """Yields the differences between the ``expected`` and ``reached`` cluster states."""
         name = self._names.normalize
+        # Compare only what the operator or the test wrote. Other objects, such as old ReplicaSets and PVCs,
+        # are often left behind on purpose.
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
 
         def keep_written_objects(run: RecordedRun) -> RecordedRun:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # If even the expected state has unready pods, a rollout may be stuck for reasons outside the
-        # operator's control. In that case, ignore differences in status.
+        # Ignore status differences if even the expected state has unready pods. A rollout may then be stuck
+        # through no fault of the operator.
         is_stalled = any(map(_count_unready_pods, expected))
         for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
@@ -169,12 +159,11 @@ class UpdateVersusCreateComparer:
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
-    """Ignores differences in the annotations of the custom resource ``sample``, and in the same annotations
-    on other objects. These may differ harmlessly, because operators use them to remember past state, such as
-    the last applied object.
-    """
+    """Drops the differences in the annotations of the custom resource ``sample``."""
+    # Operators keep past state in annotations, such as the last applied object.
     prefix = f"{sample} differs in metadata.annotations."
     suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))
+    # Also drop differences in the same annotations on other objects.
     return [each for each in found if not each.what.endswith(suffixes)]
 
 

@@ -28,18 +28,17 @@ def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether the operator's polling period is clearly longer in ``pace`` than in ``other``. Periods
-    of up to ``margin`` seconds are ignored, because every test run waits that long anyway.
-    """
+    """Returns whether the polling period in ``pace`` is clearly longer than in ``other``."""
+    # Every run waits ``margin`` seconds anyway, so shorter periods don't matter.
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Drops the baseline runs that ended while the operator still had work to do. Otherwise, their incomplete
-    results would be mistaken for normal variation between runs.
+    """Drops the baseline runs that ended while the operator still had work to do.
 
-    The run in which the operator was slowest is always kept, so that later runs wait long enough.
+    Their incomplete results would look like normal variation between runs.
     """
+    # The slowest run is always kept, so that later runs wait long enough.
     pace = slowest_operator_timing(runs)
     if pace.start > margin:  # the operator starts slowly, so the other runs began the test too early
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
@@ -47,15 +46,7 @@ def drop_runs_that_ended_too_early(runs: Sequence[RecordedRun], margin: float) -
 
 
 class OperatorTimingMeter:
-    """Measures an operator's startup delay and polling period from the pauses between its requests. ``known``
-    is the timing from earlier runs, if any.
-
-    A pause counts as the polling period if one of these is true:
-    - The operator changes an object right after the pause.
-    - A recent pause was about as long, which rules out exponential back-off.
-
-    The second rule ignores pauses that another client's write interrupted.
-    """
+    """Measures an operator's startup delay and polling period from the pauses between its requests."""
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
         self.pace = OperatorTiming()
@@ -64,23 +55,22 @@ class OperatorTimingMeter:
         self.pauses: list[float] = []
         self._whole_pauses: list[float] = []
         self._is_whole = True
+        """False if another client's write has interrupted the current pause."""
         self._last_pause = 0.0
-        """The length of the operator's latest pause between requests. Any write resets it to 0, so that the
-        operator's reaction to that write is not mistaken for polling.
-        """
+        """The length of the operator's latest pause between requests."""
         self._quiet = quiet
         self._known = known
+        """The timing from earlier runs, if any."""
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """How long the operator has been idle, in seconds. Each clock tick adds its planned length, not its
-        real length, so that a stall of this process does not look like an idle operator.
-        """
+        """How long the operator has been idle, in seconds."""
         self._has_called = self._has_begun = False
 
     def tick(self, nominal: float, actual: float) -> None:
         """Adds one tick to the idle time. ``nominal`` is the tick's planned length and ``actual`` its
         measured length, in seconds. Call this only if no process was busy during the tick.
         """
+        # Use the planned length, so that a stall of this process does not look like an idle operator.
         self._idle_ticks += nominal
         self.elapsed += actual
 
@@ -89,7 +79,9 @@ class OperatorTimingMeter:
         self._has_begun |= by_operator
         self._is_whole = by_operator
         if by_operator:
+            # A pause that ends with a change counts as a polling period.
             self._update_longest_polling_period(self._last_pause)
+        # Forget the pause, so that the operator's reaction to this write is not mistaken for polling.
         self._last_pause = 0.0
 
     def _update_longest_polling_period(self, seconds: float) -> None:
@@ -97,8 +89,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # The operator may still be starting up, unless this run has taken much longer than the startup
-            # time measured in earlier runs.
+            # Earlier runs tell how long startup takes. Until about that time, a pause may be part of the
+            # startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -112,9 +104,10 @@ class OperatorTimingMeter:
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
     def _detect_operator_polling_period(self, pause: float) -> None:
-        # Compare with both of the last two pauses, because one polling cycle may contain two pauses, such as
-        # the polling interval and a connection timeout.
+        # Pauses may alternate, for example between a polling interval and a connection timeout. So compare
+        # with the last two.
         for earlier in self._whole_pauses[-2:]:
+            # Two similar pauses mean polling, not exponential back-off.
             if isclose(pause, earlier, rel_tol=0.2):
                 self._update_longest_polling_period(max(pause, earlier))
         self._whole_pauses.append(pause)

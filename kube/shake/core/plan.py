@@ -106,8 +106,9 @@ def plan_faults(
 def max_seconds_until_next_write(
     runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, point: str
 ) -> float:
-    """Returns the seconds from the write named ``point`` until the next change to the same object that the
-    operator did not make. The result is the maximum over all runs.
+    """Returns how many seconds the write named ``point`` lasts, at most, in any of the runs.
+
+    A write lasts until someone other than the operator changes the same object.
     """
     longest = 0.0
     for run in runs:
@@ -185,17 +186,14 @@ def _iter_candidate_faults(
 def _iter_read_failure_faults(
     run: RecordedRun, names: GeneratedNameNormalizer
 ) -> Iterator[tuple[PlannedFault, int]]:
-    """Yields (fault, rank) for the faults that make one of the operator's reads fail. Lower ranks are tried
-    first.
-
-    Reads of existing objects come first, because an operator may mistake the error for "not found". These
-    reads get a separate fault for each step of the test, because each step may run different operator code.
-    """
+    """Yields (fault, rank) for each fault that fails a read by the operator. Lower ranks are tried first."""
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
         if names.describe_read(replace(read, has_found=True)) not in ranks:
+            # Try reads of existing objects first: an operator may mistake the error for "not found".
             ranks[names.describe_read(read)] = 2 if read.has_found else 4
         elif read.has_found:
+            # Each step of the test may run different operator code, so each step gets its own fault.
             ranks.setdefault(names.describe_read(read, read.step), 3)
     return ((PlannedFault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
@@ -232,12 +230,9 @@ def _iter_faults_for_operator_write(
 
 
 def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
-    """Returns the priority of a fault that hides this write from the operator, or a string that says why to
-    skip the fault.
-
-    A write is worth hiding only if it is a deletion, or if the test or the cluster overwrites it later.
-    """
+    """Returns the rank of a fault that hides this write from the operator, or a reason to skip it."""
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
+    # Hide only deletions, and writes that the test or the cluster overwrites later.
     if not ends and not write.is_deletion:
         return "at states that last"
     if not any(each.by == "operator" for each in after[: None if write.is_deletion else ends[0]]):

@@ -84,9 +84,7 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
     checkpoints: tuple["RecordedRun", ...] = ()
-    """The run's state at each point where the test started deleting objects. These copies preserve evidence
-    that the test's cleanup would erase.
-    """
+    """A copy of the run from before each of the test's cleanups, which could erase evidence."""
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""
     suffixes: frozenset[str] = frozenset()

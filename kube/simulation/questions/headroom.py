@@ -22,9 +22,7 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try."""
 _DURATION_SECONDS: Final = 900
 _LIMIT_REASONS: Final = ("Unschedulable", "FailedCreate")
-"""The failure reasons that mean the cluster has no room for a replica. Other reasons may be artifacts of the
-simulation.
-"""
+"""These failure reasons mean that the cluster is full. Others may be artifacts of the simulation."""
 
 
 def compute_headroom(

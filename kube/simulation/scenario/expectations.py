@@ -82,8 +82,8 @@ def _check_replica_expectations(
     if (downtime := expectation.max_downtime) is not None:
         yield check_limit(
             f"maxDowntime {format_duration(downtime)}",
-            # With a limit of 0, also fail if no replica was ready for an instant. Simulated pods can start in
-            # no time, but with real pods that instant would be downtime.
+            # A limit of 0 also forbids an instant with no ready replica. Simulated pods can start instantly,
+            # but real pods can't.
             lambda each: (
                 each.downtime <= downtime
                 and (downtime > 0 or each.lowest > 0)

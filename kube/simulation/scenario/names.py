@@ -21,11 +21,10 @@ def format_reference(namespace: str, kind: str, name: str) -> str:
 def find_object_by_reference(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
-    """Returns the object that ``text`` refers to, written as ``namespace/kind/name``. The kind may be any
-    kubectl alias, and the namespace may be omitted if that is unambiguous.
+    """Returns the object that ``text`` names, such as ``shop/deployment/web`` or ``deploy/web``.
 
-    Raises LookupError unless exactly one object matches. The error message calls the objects ``what``, and
-    may also suggest names from ``others``.
+    Raises LookupError unless exactly one object matches. ``what`` is the noun for the error message.
+    ``others`` holds more names that the message may suggest.
     """
     known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")

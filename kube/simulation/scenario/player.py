@@ -98,8 +98,8 @@ class ScenarioExecutor:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
                 with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
-        # If several scenario steps apply the same object, validate only the first. The later ones are
-        # updates, which a dry run can't check before the object exists.
+        # Validate each object only the first time that it appears. Later steps update the object, and a dry
+        # run can't check an update yet.
         known = {object_reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at

@@ -183,9 +183,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     desired: int
     """The number of desired replicas at the end of the run."""
     fewest: int
-    """The lowest number of ready replicas while fewer than desired were ready. If that never happened, the
-    number of ready replicas at the end of the run.
-    """
+    """The lowest ready count during any shortage of replicas. Without a shortage, the final ready count."""
     lowest: float
     """The lowest ratio of ready to desired replicas."""
     downtime: float

@@ -168,8 +168,8 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Remove the nodes from the snapshot. They are passed to the cluster as ``nodes`` below, where
-            # their heartbeats can be turned off.
+            # Pass the nodes as ``nodes`` below, not in the snapshot. Only then can their heartbeats be turned
+            # off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(

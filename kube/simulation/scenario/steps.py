@@ -35,9 +35,7 @@ _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "
 
 
 class AdminActionRunner:
-    """Executes a scenario's administrator actions, such as draining a node. ``results`` has an entry for each
-    started action, and for each node if nodes are drained one by one.
-    """
+    """Executes a scenario's administrator actions, such as draining a node."""
 
     def __init__(
         self,
@@ -50,6 +48,7 @@ class AdminActionRunner:
         explain: Callable[[WorkloadAvailabilityStats], Awaitable[None]],
     ) -> None:
         self.results: list[StepResult] = []
+        """One entry per started action. Draining nodes one by one also adds an entry per node."""
         self.unfinished = len(loaded.scenario.steps)
         self._cluster = cluster
         self._client = cluster.reader
@@ -233,8 +232,8 @@ class AdminActionRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # Report the workload that did not recover as the reason why the node can't be removed. It is the
-            # root cause, even if a PodDisruptionBudget then blocked the drain.
+            # Blame the workload that did not recover, even if a PodDisruptionBudget blocked the drain. The
+            # workload is the root cause.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))

@@ -22,8 +22,8 @@ _HEARTBEAT_INDEPENDENT_API_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""The API groups whose objects can't interfere with node heartbeats, as admission policies could. A scenario
-that creates only such objects need not simulate heartbeats.
+"""A scenario that creates objects only in these API groups need not simulate node heartbeats. Other objects,
+such as admission policies, could interfere with heartbeats.
 """
 
 _ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9

@@ -15,7 +15,7 @@ from kube.store.mvcc.kvstore import KVStore
 STEP = 1 << 20
 """The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""Each key version counts as this many extra bytes toward the ``STEP`` limit, to account for its fixed hashing cost."""
+"""The fixed cost of hashing one key version, counted as bytes toward ``STEP``."""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
@@ -53,7 +53,7 @@ class IncrementalKeySpaceHasher:
         self._compact_revision = kv.compact_revision
         self._sum = 0
         self._keys: list[bytes] = []
-        """The keys that remain to be hashed. Each is hashed with the value that it had at the last compaction."""
+        """The keys whose value at the compact revision has not been hashed yet."""
         self._changes = 0
         """How many of the changes since the last compaction have been hashed."""
         if kv.compact_revision > 0:

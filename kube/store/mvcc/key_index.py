@@ -23,7 +23,7 @@ class KeyIndex:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """A lower bound for the keys of each chunk. It is greater than every key of the previous chunk."""
+        """The boundaries between chunks: keys of chunk i - 1 < ``_firsts[i]`` <= keys of chunk i."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
         """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""

@@ -24,26 +24,27 @@ NEVER_COMPACTED = -1
 _PRUNE_BATCH_KEYS = 64
 """The number of keys that pruning examines in one step."""
 _KEYS_PER_CHANGE = 4
-"""Visiting this many keys takes about as long as pruning one change log entry. Used to size the pruning batches."""
+"""Visiting this many keys counts as one unit of pruning work."""
 _CHANGES_PER_KEY = 16
-"""Reading this many changes takes about as long as pruning the history of one key. Used to size pruning batches."""
+"""Reading this many changes counts as one unit of pruning work. Pruning one key's history is one unit."""
 _MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
 _CHANGES_PER_COMPRESSION = 12
-"""Compressing one value takes about as long as pruning this many changes from the history. Used to size the
-batches of pruning work.
-"""
+"""Compressing one value counts as this many units of pruning work."""
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
-# The measured memory overhead of the history in bytes, excluding keys and values. In order, the constants
-# below are the cost of a key version, a change log entry, a key with older versions, and a deleted key.
+# The measured memory overhead of the history in bytes, excluding keys and values.
 _VERSION_BYTES = 96
+"""Per key version."""
 _PLACE_BYTES = 8
+"""Per change log entry."""
 _OLDER_BYTES = 160
+"""Per key with older versions."""
 _DEAD_BYTES = 60
+"""Per deleted key."""
 
 _key: Callable[[KeyValue], bytes] = attrgetter("key")
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
@@ -73,18 +74,16 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 
 
 class KVSnapshot(msgspec.Struct, frozen=True):
-    """The keyspace as of ``revision``. The data is shared with the store, not copied.
-
-    ``bases`` holds each key's version from just before ``base_revision``. Applying ``changes`` to those
-    versions rebuilds the keyspace. ``base_revision`` equals ``compact_revision`` once the compacted history
-    has been freed.
-    """
+    """The keyspace as of ``revision``. The data is shared with the store, not copied."""
 
     revision: int
     compact_revision: int
     base_revision: int = NEVER_COMPACTED
+    """Equals ``compact_revision`` once the compacted history has been freed."""
     bases: Sequence[KeyValue] = ()
+    """Each key's version from just before ``base_revision``."""
     changes: Collection[KeyValue] = ()
+    """Applying these to ``bases`` rebuilds the keyspace."""
 
 
 class KVStore:
@@ -121,8 +120,8 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current KeyValue objects of another replica in this process, usually the leader. To save
-        memory, this replica shares those objects instead of creating equal ones.
+        """The ``live`` dict of another replica in this process, usually the leader. Equal KeyValue objects
+        are reused from there, to save memory.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -281,7 +280,8 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # past this key, `live` or `gone` may have been cut off by the limit
+            # A list with ``portion`` keys may be incomplete, so stop at its last key.
+            last = min(full)
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -370,12 +370,9 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to_revision(self, floor: int) -> Iterator[int]:
-        """Frees the history before revision ``floor``, and records in ``self.bases`` the version that each
-        key had just before it. Works in steps, and yields the amount of work done in each. A compaction that
-        happens in the meantime is left to the next call.
+        """Frees the history before revision ``floor``, in steps. Yields the amount of work done in each step.
 
-        In a large keyspace, values older than ``floor`` are also compressed, since they may not be read for a
-        long time.
+        A compaction that happens meanwhile is left to the next call.
         """
         changes = self.changes
         passed = changes.iter_range(
@@ -388,8 +385,10 @@ class KVStore:
         for changed_key in changed:
             self._prune_key_revisions(changed_key, floor)
             yield 1
+        # Collect the version that each key had just before ``floor``.
         bases: list[KeyValue] = []
         live, get_at = self.live, self.get_at
+        # In a large keyspace, compress these old values. They may not be read for a long time.
         compress = self._compressor.compress if self.size_in_use >= COMPRESSION_THRESHOLD_BYTES else None
         keys = [*live, *self.dead]
         for at in range(0, len(keys), _PRUNE_BATCH_KEYS):

@@ -32,9 +32,7 @@ class WatchIndex(Generic[T]):
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The watched prefixes, sorted. A lookup finds the last prefix that is <= the key, and checks only
-        that one and the shorter prefixes that it starts with.
-        """
+        """The watched prefixes, sorted."""
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""
         self._ranges: dict[tuple[bytes, bytes], dict[T, None]] = {}
@@ -81,6 +79,7 @@ class WatchIndex(Generic[T]):
     # ---- prefixes
 
     def _find_longest_prefix(self, key: bytes) -> _PrefixNode[T] | None:
+        # Start at the last prefix that is <= ``key``. Only that prefix or one of its ancestors can match.
         at = bisect_right(self._prefixes, key)
         node = self._nodes[at - 1] if at else None
         while node is not None and not key.startswith(node.prefix):
@@ -105,8 +104,8 @@ class WatchIndex(Generic[T]):
     def _reparent_nodes(
         self, at: int, prefix: bytes, old: _PrefixNode[T] | None, new: _PrefixNode[T] | None
     ) -> None:
-        """Among the tree nodes whose key starts with ``prefix``, moves the children of ``old`` to ``new``.
-        ``at`` is the index of the first such node.
+        """Moves the children of ``old`` that start with ``prefix`` to ``new``. The search begins at index
+        ``at``.
         """
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:

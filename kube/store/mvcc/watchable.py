@@ -1,9 +1,8 @@
 """Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes and then new ones, in
 batches.
 
-Watches on the same range are grouped, so each change is converted to an event only once. If a large group's
-watches were created with the ``patient`` option, their events are delivered later, so that writers need not
-wait.
+Watches on the same range form a group, so each change is converted to an event only once. A large group of
+delay-tolerant (``patient``) watches gets its events later, so that writers need not wait.
 """
 
 from bisect import bisect_left
@@ -23,8 +22,8 @@ MAX_IMMEDIATE_WATCHES = 64
 until ``deliver_postponed_watch_events`` is called.
 """
 MAX_UNINDEXED_CHANGES = 64
-"""If watches have to catch up on more past changes than this, an index of their key ranges is built to match
-the changes. For fewer changes, it is cheaper for each watch to scan them all.
+"""Up to this many past changes, each watch that catches up scans them all. For more changes, it is cheaper to
+index the watches' key ranges.
 """
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
@@ -32,23 +31,21 @@ _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
 class _WatchGroup(Struct, eq=False):
-    """A group of watches that receive the same events.
-
-    - ``floor``: the watches' start revision if that is in the future, and 0 otherwise.
-    - ``batch``: the events being delivered. In a large group, only some of the watches get them at a time.
-    - ``unserved``: the watches that have not received ``batch`` yet.
-    - ``pending``: the events collected for the next batch.
-    """
+    """A group of watches that receive the same events."""
 
     key: bytes
     range_end: bytes
     unwanted: tuple[EventType, ...]
     floor: int
+    """The watches' start revision if that is in the future, and 0 otherwise."""
     patient: bool
     watches: "dict[RangeWatcher, None]" = {}
     pending: list[Event] = []
+    """The events collected for the next batch."""
     batch: WatchBatch | None = None
+    """The events being delivered. A large group is served in several steps."""
     unserved: "list[RangeWatcher]" = []
+    """The watches that have not received ``batch`` yet."""
 
     @property
     def group_key(self) -> "_GroupName":
@@ -145,8 +142,7 @@ class WatchableStore:
     ) -> dict[_MissingRange, list[KeyValue]]:
         """Returns the past changes for each (key, range end, start revision) in ``lacking``.
 
-        If there are few changes, the result also includes keys outside the range, so the caller must filter
-        it.
+        The result may include keys outside the range. The caller must filter them out.
         """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
         if len(every) <= MAX_UNINDEXED_CHANGES:
@@ -173,8 +169,8 @@ class WatchableStore:
     def _needs_catch_up(self, watch: RangeWatcher) -> bool:
         """Returns whether the watch still needs past events.
 
-        Also subscribes the watch to new events if it has caught up, or fails it with CompactedError if the
-        history it needs is gone.
+        A watch that has caught up is subscribed to new events. A watch whose history is gone gets
+        CompactedError.
         """
         if not watch.active or watch.group is not None:
             return False

@@ -4,33 +4,33 @@ from msgspec import Struct
 
 
 class Config(Struct, frozen=True, kw_only=True):
-    """The settings of a Raft member. All times are in ticks.
-
-    - ``election_ticks``: the election timeout. A follower without a leader campaigns after one to two
-      timeouts.
-    - ``eager_commit``: sends each new commit index at once, not with the next append or heartbeat. This costs
-      extra messages, and only helps reads and watches on followers.
-    - ``thrifty``: how many entries a follower may lag behind, to save messages; 0 allows no lag. Followers
-      not needed for a quorum get entries in batches of this size. They also catch up on each tick, and when
-      another follower is unreachable. The commit index is announced in the same batches, or with a heartbeat.
-    - ``max_inflight``, ``max_inflight_bytes``: the limits on a follower's unacknowledged appends. A single
-      append may exceed the byte limit.
-    - ``max_uncommitted_size``: the byte limit on a leader's uncommitted entries. A proposal that would exceed
-      it is rejected, unless nothing else is uncommitted.
-    """
+    """The settings of a Raft member. All times are in ticks."""
 
     id: int
     election_ticks: int = 10
+    """The election timeout. A follower without a leader campaigns after one to two timeouts."""
     heartbeat_ticks: int = 2
     pre_vote: bool = True
     check_quorum: bool = True
     eager_commit: bool = True
+    """Whether to send each new commit index at once, not with the next append or heartbeat. The extra
+    messages only help reads and watches on followers.
+    """
     thrifty: int = 0
+    """How many entries a follower may lag behind, to save messages. 0 allows no lag.
+
+    Followers that are not needed for a quorum get entries in batches of this size. They also catch up on each
+    tick, and when another follower is unreachable. The commit index is announced in the same batches, or with
+    a heartbeat.
+    """
     max_entries_per_message: int = 1024
     max_size_per_message: int = 1 << 20
     max_inflight: int = 256
+    """The limit on a follower's unacknowledged appends."""
     max_inflight_bytes: int = 64 << 20
+    """The same limit in bytes. A single append may exceed it."""
     max_uncommitted_size: int = 256 << 20
+    """A leader rejects proposals beyond this many uncommitted bytes, unless nothing else is uncommitted."""
     max_entries_per_ready: int = 1024
     max_pending_reads: int = 4096
 

@@ -106,15 +106,13 @@ def reject_vote(raft: RaftState, message: RequestVote) -> None:
 
 
 def _adopt_peer_commit_index(raft: RaftState, message: RequestVote | VoteResponse) -> None:
-    """Adopts a peer's commit index if the local log contains that entry.
-
-    If this commits a membership change, a candidate steps down, because its list of voters may be outdated.
-    It can campaign again after applying the change.
-    """
+    """Adopts a peer's commit index if the local log contains that entry."""
     log = raft.log
     if raft.role is Role.LEADER or not log.match_term(message.commit, message.commit_term):
         return
     if log.commit_to(message.commit) and raft.role is not Role.FOLLOWER and has_unapplied_conf_changes(raft):
+        # A membership change is now committed, so this candidate's list of voters may be outdated. It can
+        # campaign again after applying the change.
         raft.become_follower(raft.term, NO_NODE)
 
 

@@ -59,10 +59,10 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """Handles a snapshot from the leader. A snapshot whose member list lacks this member is accepted, because
-    a later log entry may add it.
+    """Handles a snapshot from the leader.
 
-    That member list takes effect only when the caller applies the snapshot, after any earlier entries.
+    The snapshot's member list takes effect only when the caller applies the snapshot, after any earlier
+    entries.
     """
     _record_leader_contact(raft, message.from_)
     snapshot = message.snapshot
@@ -75,6 +75,7 @@ def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
         log.commit_to(index)
     else:
         index = snapshot.index
+        # Accept even a snapshot that does not list this member. A later log entry may add the member.
         log.restore(snapshot)
     raft.messages.append(AppendResponse(message.from_, raft.id, raft.term, index))
 

@@ -94,10 +94,10 @@ class RaftLog:
         return tuple(entries)
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """Returns (index, term) of the last entry whose index is at most ``index`` and whose term is at most
-        ``term``. The returned term is 0 if that entry is compacted.
+        """Searches backwards from ``index`` for an entry with a term <= ``term``, and returns its (index,
+        term). The returned term is 0 if the entry is compacted.
 
-        After a follower rejects an append, the leader uses this to skip the entries that can't match.
+        After a rejected append, the leader uses this to skip the entries that can't match.
         """
         index = min(index, self.last_index)
         while index > 0:
@@ -199,8 +199,8 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # While the entries up to ``index`` were being written, they were overwritten in memory and then
-            # received again. They are on disk now, so don't ask for them to be written again.
+            # During the disk write, these entries were replaced in memory and then received again. They are
+            # on disk now, so don't write them a second time.
             self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:

@@ -28,15 +28,14 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HardState(msgspec.Struct, frozen=True):
-    """The Raft state that must be persisted before sending any message that depends on it (Raft figure 2).
-
-    The stored ``commit`` index may lag, but it must be synced together with new log entries. Otherwise a
-    restarted member could miss a committed membership change, and be elected by the old set of voters.
-    """
+    """The Raft state that must be persisted before sending any message that depends on it (Raft figure 2)."""
 
     term: int = 0
     vote: int = NO_NODE
     commit: int = 0
+    """May lag on disk, but must be synced along with new log entries. Otherwise a restarted member could miss
+    a committed membership change. The old set of voters could then elect it.
+    """
 
 
 class ConfState(msgspec.Struct, frozen=True):
@@ -62,14 +61,13 @@ class ConfChangeType(Enum):
 
 
 class ConfChangeSingle(msgspec.Struct, frozen=True, array_like=True):
-    """One membership change, such as adding or removing the member ``node``.
-
-    To reject a change that is already committed, the application sets ``node`` to NO_NODE, which makes the
-    change a no-op.
-    """
+    """One membership change, such as adding or removing a member."""
 
     type: ConfChangeType
     node: int
+    """The member's ID. NO_NODE makes the change a no-op, which lets the application reject a committed
+    change.
+    """
 
 
 class ConfChange(msgspec.Struct, frozen=True, tag=True, array_like=True):
@@ -123,15 +121,14 @@ class RequestVote(_Message, frozen=True, tag=True):
 
 
 class VoteResponse(_Message, frozen=True, tag=True):
-    """The response to a RequestVote.
-
-    As in raft-rs, a rejection carries the index and term of the voter's last committed entry. If that voter
-    has been removed from the cluster, the candidate can then commit the removal and stop needing its vote.
-    """
+    """The response to a RequestVote."""
 
     rejected: bool
     pre: bool = False
     commit: int = 0
+    """In a rejection, the voter's commit index, as in raft-rs. A candidate can learn from it that the voter's
+    removal is committed. The candidate then no longer needs that vote.
+    """
     commit_term: int = 0
 
 

@@ -89,8 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # Don't reset the election timer here. A member may refuse to vote until its timer expires, so one
-            # that can't campaign and kept resetting it could block every election.
+            # Don't reset the election timer here. A member may refuse to vote until its timer expires. If it
+            # can't campaign either, the resets could block every election.
             election.campaign(self)
 
     def campaign(self) -> None:

@@ -16,29 +16,31 @@ _LEADER = Role.LEADER
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """The work that the application must do next, in this order:
+    """The work that the application must do next.
 
-    - Write ``snapshot``, ``entries`` and then ``hard_state`` to stable storage, with an fsync if
-      ``must_sync``. The hard state goes last, so that a crash can't leave a commit index without its entries.
-    - Send ``messages``. If ``early`` is set, a leader may send them first, so that followers write in
-      parallel (dissertation §10.2.1).
-    - Apply ``snapshot`` and ``committed`` to the state machine. Call ``RawNode.apply_conf_change`` for each
-      ConfChange entry.
-
-    ``hard_state`` is set if the term or vote changed, or if new entries come with a new commit index. It is
-    also set after a ConfChange, so that a restarted member does not ask removed members for votes.
-
-    ``read_states`` holds the results of ``read_index``.
+    - First write ``snapshot``, ``entries`` and ``hard_state`` to stable storage, in that order. Otherwise a
+      crash could leave a commit index without its entries.
+    - Then send ``messages``.
+    - Then apply ``snapshot`` and ``committed`` to the state machine. Call ``RawNode.apply_conf_change`` for
+      each ConfChange entry.
     """
 
     hard_state: HardState | None
+    """Set if the term or vote changed, or if new entries come with a new commit index. Also set after a
+    ConfChange, so that a restarted member does not ask removed members for votes.
+    """
     snapshot: Snapshot | None
     entries: list[Entry]
     messages: list[Message]
     committed: list[Entry]
     read_states: list[ReadState]
+    """The results of ``read_index``."""
     must_sync: bool
+    """Whether the write needs an fsync."""
     early: bool
+    """Whether ``messages`` may be sent before the write. Followers then write in parallel with the leader
+    (dissertation §10.2.1).
+    """
 
 
 class RawNode:

@@ -44,8 +44,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # If too many appends are unacknowledged, send one without entries. If the earlier appends were lost,
-        # the follower's response to this one gets replication going again.
+        # If too many appends are unacknowledged, leave ``entries`` empty. Those appends may be lost, and the
+        # response to an empty one restarts replication.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -158,8 +158,7 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # The leader's own write can't commit anything unless it is the only voter, or a follower has also
-        # acknowledged an uncommitted entry.
+        # With several voters, nothing can be committed until a follower has acknowledged a new entry too.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

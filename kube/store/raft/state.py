@@ -157,9 +157,7 @@ class RaftState:
         a time.
         """
         self.uncommitted_size = 0
-        """The total bytes of the log entries after index ``counted_commit``. This is an upper bound on the
-        size of the uncommitted entries.
-        """
+        """An upper bound on the uncommitted bytes: the size of all entries after ``counted_commit``."""
         self.counted_commit = 0
 
     @property

@@ -82,11 +82,9 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_leave_followers_no_space(self, pending: int) -> bool:
-        """Returns whether the members share a disk that lacks room for each of them to write ``pending``
-        bytes.
+        """Returns whether a shared disk is too full for every member to write ``pending`` bytes.
 
-        The leader must leave space for the followers. Otherwise nothing could be committed, not even a
-        deletion that frees space.
+        If the followers can't write, nothing can be committed, not even a deletion that frees space.
         """
         if not self._shared:
             return False

@@ -39,16 +39,15 @@ _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """The write-ahead log's size settings, in bytes.
-
-    - ``allocation``: how much disk space to preallocate at a time. If possible, half of this amount stays
-      unused, so that delete requests still fit when the disk is full.
-    - ``reserve``: the space that only Raft's own records may use.
-    """
+    """The write-ahead log's size settings, in bytes."""
 
     segment_bytes: int = 64 << 20
     allocation: int = 4 << 20
+    """How much disk space to preallocate at a time. The log tries to keep half of it unused, so that delete
+    requests still fit on a full disk.
+    """
     reserve: int = 256 << 10
+    """The space that only Raft's own records may use."""
 
 
 class WalSettings(Struct, frozen=True):
@@ -135,14 +134,14 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Returns whether ``size`` more bytes fit in the log without using the space reserved for Raft's own
-        records. Preallocates disk space as needed.
+        """Returns whether ``size`` more bytes fit in the log, leaving ``options.reserve`` free. Preallocates
+        disk space as needed.
 
-        ``self.full`` is set before space runs out, once less than half of ``options.allocation`` is left.
         Raises LogFailedError, or OSError for errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
+        # Look ahead by half an allocation, so that ``self.full`` is set before space runs out.
         ahead = needed + options.allocation // 2
         if ahead <= self._allocated and not self.full:
             return True
@@ -155,8 +154,7 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # The disk is nearly full, but a small request such as a delete may still fit. Use the preallocated
-        # space, or else allocate only what this write needs.
+        # The disk is nearly full. A small request, such as a delete, may still fit.
         return needed <= self._allocated or self._try_preallocate_segment(needed)
 
     def _try_preallocate_segment(self, size: int) -> bool:
@@ -261,11 +259,8 @@ class Wal:
         return count
 
     def close(self) -> None:
-        """Closes the files. Unflushed records are lost.
-
-        First fsyncs the file that records how much of the log is on disk, so that recovery can detect later
-        corruption.
-        """
+        """Closes the files. Unflushed records are lost."""
+        # ``_mark`` records how much of the log is on disk. Recovery needs that length to detect corruption.
         if self.failed is None:
             with contextlib.suppress(OSError):  # the synced-length file only helps detect corruption
                 self._mark.sync()

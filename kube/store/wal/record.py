@@ -97,11 +97,13 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord
 def count_torn_tail_bytes(
     file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
 ) -> int:
-    """Returns the length of the incomplete write that follows the intact records, which end at offset
-    ``end``. The caller must truncate those bytes.
+    """Returns how many bytes of an incomplete write follow offset ``end``. The caller must truncate them.
 
-    Raises DamagedFileError if the damaged data had already been flushed to disk. That is the case before
-    offset ``synced``, and anywhere in a ``sealed`` segment (any segment but the last).
+    - ``end``: where the intact records end.
+    - ``synced``: how many bytes are known to be on disk.
+    - ``sealed``: whether another segment follows.
+
+    Raises DamagedFileError if the damaged data had already been synced.
     """
     if end < synced:
         raise DamagedFileError(
@@ -119,19 +121,16 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Searches past the damage at offset ``end`` for an intact record that was written after the damaged
-    bytes had been synced. Returns its offset, or None. Such a record proves that the damage is corruption,
-    not an interrupted write.
-
-    The search reads at most ``_MAX_SEARCH_FACTOR`` times the segment size, because a stored value that
-    imitates many long records could otherwise make it very slow.
-    """
+    """Returns the offset of an intact record that proves corruption at offset ``end``, or None."""
     whole = bytes(data)
+    # Limit the search. A stored value that imitates many long records could make it very slow.
     left = _MAX_SEARCH_FACTOR * len(whole)
     last = len(whole) - FRAME_BYTES + len(MAGIC)
     at = whole.find(MAGIC, end + 1, last)
     while at >= 0 and left > 0:
         _, length, synced, _ = _FRAME.unpack_from(whole, at)
+        # Each record says how much of the file was synced before it. If that includes ``end``, the damage
+        # there can't be an interrupted write.
         if end < synced <= at and at + FRAME_BYTES + length <= len(whole):
             left -= length
             if read_record_at(data, at, salt) is not None:

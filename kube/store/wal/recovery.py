@@ -238,8 +238,9 @@ def _replay_record(
 
 
 def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
-    """Repairs the log after a crash that happened between saving the leader's snapshot and recording that
-    snapshot in the log.
+    """Makes the recovered log agree with the snapshot.
+
+    They can disagree after a crash: a leader's snapshot is saved first, and recorded in the log later.
     """
     if tail.start_term and tail.start_term != snapshot.term:
         tail.entries = []  # these entries conflict with the snapshot

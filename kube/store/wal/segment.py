@@ -108,14 +108,11 @@ def encode_batch(batch: WalWriteBatch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
-    """Decodes a log record whose CRC has already been checked.
-
-    Raises DamagedFileError if decoding fails. Since the CRC is valid, another program must have written the
-    record.
-    """
+    """Decodes a log record whose CRC has already been checked. Raises DamagedFileError."""
     try:
         stored = _decode_batch(payload)
     except (msgspec.DecodeError, RecursionError) as error:
+        # The CRC is valid, so another program must have written this record.
         raise DamagedFileError(file, offset, f"a record can't be read: {error}") from None
     entries = codec.to_raft_entries(stored.entries)
     return WalWriteBatch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)

@@ -206,11 +206,7 @@ class WalStorage(MemoryStorage):
         super().apply_snapshot(snapshot)
 
     async def sync_to_disk(self, syncer: Syncer) -> None:
-        """Waits until everything that was saved is durable. An OSError also sets the ``failed`` attribute.
-
-        On a file system without preallocation, the disk may turn out to be full. The method then waits for
-        free space, because Raft has already accepted the writes.
-        """
+        """Waits until everything that was saved is durable. An OSError also sets the ``failed`` attribute."""
         incoming = self._incoming
         if incoming is not None:
             await self._write_leader_snapshot(incoming, syncer)
@@ -226,6 +222,8 @@ class WalStorage(MemoryStorage):
                     raise
             else:
                 return
+            # The disk is full, which can happen here on a file system without preallocation. Raft has already
+            # accepted the writes, so wait for free space.
             await asyncio.sleep(DISK_FULL_RETRY_SECONDS)
 
     async def _write_leader_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
@@ -264,13 +262,11 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot. Does nothing unless ``state_bytes``, the
-        approximate size of the current data, is below the size of the snapshot on disk.
-
-        To make room for the new snapshot, the older backup snapshot is deleted first, along with the log
-        segments that only it needs.
+        """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the current
+        one. ``state_bytes`` is the approximate size of the data.
         """
         if state_bytes < self._state_bytes:
+            # ``make_room`` first deletes the older backup snapshot and its log segments.
             self._request_snapshot_write(make_room=True)
 
     def _request_snapshot_write(self, *, make_room: bool = False) -> None:

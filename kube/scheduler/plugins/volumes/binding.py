@@ -94,7 +94,7 @@ class VolumeBinding(VectorPlugin):
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        # There is no Filter result if the scheduler profile enables this plugin only for Score.
+        # ``verdict`` is None if the profile enables this plugin for Score but not for Filter.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.score_nodes(verdict, view.columns)[view.rows]
 
@@ -120,13 +120,11 @@ class VolumeBinding(VectorPlugin):
         return SUCCESS
 
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
-        """Returns the existing volumes that each of the pod's PVCs can bind to.
-
-        A cached ``verdict`` from another pod is reused only if all PVCs need new volumes, so the lists are
-        empty in that case.
-        """
+        """Returns the existing volumes that each of the pod's PVCs can bind to."""
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options
+        # ``verdict`` was cached for another pod. Pods share a verdict only if all their PVCs need new
+        # volumes.
         found = (self._known.claims.get(pod.metadata.namespace, name) for name in dict(iter_pod_pvcs(pod)))
         return [(claim, []) for claim in found if claim is not None]
 

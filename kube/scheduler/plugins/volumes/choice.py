@@ -47,8 +47,8 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""An index key for PersistentVolumes: (StorageClass, claimRef namespace, claimRef name). The last two are ""
-for a volume without a claimRef.
+"""An index key for PersistentVolumes: (StorageClass, claimRef namespace, claimRef name). An unclaimed volume
+has a key like ``("fast", "", "")``.
 """
 
 
@@ -60,8 +60,8 @@ class VolumeFilterResult(Struct, eq=False):
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """For each unbound PVC, a list of (existing volume, mask of the nodes where that volume would be used).
-    On all other nodes, the PVC needs a new volume.
+    """The existing volumes for each unbound PVC. Each volume has a mask of the nodes that would use it. On
+    any other node, the PVC needs a new volume.
     """
 
 

@@ -26,9 +26,7 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _VOLUME_LIMIT_EXCEEDED_CODE: Final = 1
 _FIRST_MISSING_DRIVER_CODE: Final = 2
-"""The rejection code for a node that lacks the first CSI driver that the pod requires. The pod's other
-drivers use the following codes.
-"""
+"""Rejection code 2 means that a node lacks the pod's first CSI driver, 3 its second driver, and so on."""
 
 
 class NodeVolumeLimits(VectorPlugin):

@@ -27,9 +27,8 @@ class VolumeBindingPlan(Struct, eq=False):
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The reservations that Unreserve must undo for this pod, as (dict, key) pairs in
-    ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``. If pods share a PVC, only the first one holds its
-    reservation.
+    """The (dict, key) entries that Unreserve must delete. The dict is ``VolumeMatcher.selected`` or
+    ``VolumeMatcher.taken``. A shared PVC is listed only for the first pod that reserved it.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""

@@ -33,12 +33,10 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _ReadWriteOncePodPvcState(Struct):
-    """The names of the pod's ReadWriteOncePod PVCs (``names``), and the number of uses of those PVCs by other
-    pods (``users``).
-    """
-
     names: frozenset[str]
+    """The names of the pod's ReadWriteOncePod PVCs."""
     users: int
+    """How many times other pods use these PVCs."""
 
 
 class VolumeRestrictions(VectorPlugin):
@@ -129,18 +127,16 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_ids_with_shareable_flag(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns (disk ID, is shareable) pairs for a volume. Pods on one node can share any read-only disk
-    except AWS EBS.
-
-    A Ceph RBD image gets one ID per monitor, because a single common monitor is enough for a conflict.
-    """
+    """Returns (disk ID, whether pods on one node can share the disk) pairs for a volume."""
     if (gce := volume.gce_persistent_disk) is not None:
         return [(("gce", gce.pd_name), gce.read_only)]
     if (aws := volume.aws_elastic_block_store) is not None:
+        # An EBS disk can't be shared, even read-only.
         return [(("aws", aws.volume_id), False)]
     if (iscsi := volume.iscsi) is not None:
         return [(("iscsi", iscsi.iqn), iscsi.read_only)]
     if (rbd := volume.rbd) is not None:
+        # One common Ceph monitor is enough for a conflict, so each monitor gets an ID.
         return [(("rbd", monitor, rbd.pool, rbd.image), rbd.read_only) for monitor in rbd.monitors]
     return []
 

@@ -46,9 +46,8 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Returns the key under which this plugin's results for the pod are cached. All pods whose volumes
-        have no zone labels share the key ``()``. Other pods get None and are not cached.
-        """
+        """Returns the cache key for the pod's results, or None to disable caching."""
+        # All pods whose volumes have no zone labels get the same results.
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:

@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
-"""The start of the note that says that autoscalers were disabled when a cluster dump was imported. Scenarios
-hide this note, because they enable the autoscalers again.
+"""Importing a cluster dump adds a note that starts like this. Scenarios hide the note, because they enable
+the autoscalers again.
 """
 
 

@@ -31,12 +31,12 @@ _SCIENTIFIC_NOTATION_PATTERN: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[
 
 
 class CsvColumnSpec(Struct, frozen=True):
-    """A known CSV column. ``names`` are its accepted headers. ``units`` maps a unit in the header, such as
-    ``gib``, to the suffix that is appended to the column's values, such as ``Gi``.
-    """
+    """A known CSV column."""
 
     names: tuple[str, ...]
+    """The accepted headers."""
     units: Mapping[str, str] = {}
+    """Maps a unit in the header to a suffix for the values. With ``{"gib": "Gi"}``, 4 becomes 4Gi."""
 
 
 class CsvCell(Struct, frozen=True, gc=False):

@@ -109,9 +109,7 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
     """Returns "d" if the trace's times look like spreadsheet dates (days since 1900), or "" for seconds.
-
-    If all times lie in the range ``_SERIAL_DAYS``, they could be either, so a warning is recorded. They are
-    then read as dates if their fractional parts look like times of day.
+    Records a warning if they could be either.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):
@@ -121,6 +119,7 @@ def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]
         fractions.append(serial[2] or "0")
     if not fractions:
         return ""
+    # Assume dates if the fractional parts look like times of day.
     are_days = any(len(each) > 3 for each in fractions) and all(
         abs(remainder(float(f"0.{each}") * _DAY, 1)) <= max(_DAY / 10 ** len(each), 0.001)
         for each in fractions

@@ -59,11 +59,12 @@ class ReadyThreshold(str):
         return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
-        """Returns whether a workload met the threshold, given its lowest ready count (``fewest``) and lowest
-        ready/desired ratio (``lowest``). A workload that was always fully ready passes, whatever its size.
+        """Returns whether a workload met the threshold. ``fewest`` is its lowest ready count, and ``lowest``
+        its lowest ready/desired ratio.
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9
+        # A workload that was always fully ready passes, whatever its size.
         return lowest == 1 or fewest >= int(self)
 
 

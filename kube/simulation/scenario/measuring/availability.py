@@ -108,18 +108,17 @@ class WorkloadAvailabilityStats:
                 self._update_lowest_ready_ratio(gap)
         elif gap is not None:
             self.gap, gap.end = None, now
-            if (
-                now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # in so brief a shortage, the old desired count may just have been outdated (as happens for DaemonSets)
+            if now - gap.begin < MIN_UNREADY_SECONDS:
+                # The shortage was so brief that the desired count may just have been outdated, as happens for
+                # DaemonSets.
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
 
     def finish(self, now: float) -> None:
-        """Ends the measurement. Any replicas that are still not ready count as an availability gap, even if
-        they are only starting up.
-        """
+        """Ends the measurement."""
         self.update_counts(now, self.ready, self.desired)
+        # Replicas that are still not ready count as a gap, even if they are only starting up.
         if self.gap is not None:
             self._update_lowest_ready_ratio(self.gap)
             self._record_availability_gap(self.gap, now)
@@ -162,8 +161,8 @@ class AvailabilityTracker:
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
         """The workloads that lack ready replicas, and whose pods have changed since the cause was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """Maps each ongoing operation, such as a node drain, to the replicas lost since it began, whatever
-        the cause. Callers add and remove the entries.
+        """For each ongoing operation, such as a node drain, all replicas lost since its start. Callers add
+        and remove the entries.
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
@@ -272,12 +271,11 @@ class AvailabilityTracker:
             self.unexplained[replicas] = None
 
     def _record_ready_replica_loss(self, now: float, replicas: WorkloadAvailabilityStats, pod: Pod) -> None:
-        """Records that a replica is no longer ready, with a provisional reason. The reason is determined now,
-        because the pod may be gone before the full diagnosis runs.
-        """
+        """Records that a replica is no longer ready."""
         gap = replicas.gap
         if gap is None:
             return
+        # Find a provisional reason now, because the pod may be gone before the full diagnosis runs.
         gone = self._lost_nodes.get(pod.spec.node_name)
         found = (gone,) if gone else collect_findings(PodEvidence(pod, self.epoch + now))[:1]
         if not found and pod.metadata.uid not in self._pods:

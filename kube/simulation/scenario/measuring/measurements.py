@@ -31,8 +31,8 @@ _TRANSIENT_REASONS: Final = (
 )
 """The reasons of Warning events that are expected while a new workload and its pods don't exist yet."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""A warning that is usually temporary is reported only after it has occurred this many times. An HPA takes
-two minutes to reach this count.
+"""Warnings with one of the ``_TRANSIENT_REASONS`` are reported only after this many occurrences. For an HPA,
+that takes two minutes.
 """
 
 

@@ -97,7 +97,7 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # A resource has no data if no pod that requests it was ever scheduled. Treat it as fully used.
+        # Treat a resource without data as fully used: no pod that requests it was ever scheduled.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
@@ -121,14 +121,13 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (display name, availability) pairs, worst first. The display name is the workload's name in the
-    scenario if that workload has just one object, and the object's name otherwise.
-    """
+    """Returns (display name, availability) pairs, worst first."""
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
         result.availability, key=lambda each: (-_availability_severity(each), each.lowest, -each.recovery)
     )
     return [
+        # Show the name from the scenario, unless several objects share that name.
         (each.workload if each.workload and sizes[each.workload] == 1 else each.name, each)
         for each in ordered
     ]
