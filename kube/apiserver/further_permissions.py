@@ -34,8 +34,8 @@ def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRul
         case "ClusterRole", _ if obj.aggregation_rule is not None:
             yield build_policy_rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
-            # To write a role, a user needs either the `escalate` verb or every permission that the role
-            # grants. Yield the role's own rules, because `escalate` would grant far more.
+            # A user may write a role only if they hold all of its permissions. The `escalate` verb would also
+            # do, but it grants far more.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _build_rule_for_resource_name(

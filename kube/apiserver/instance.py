@@ -523,8 +523,7 @@ class ApiServerInstance:
         context = tls.create_server_context(
             pair, self._client_authorities + (proxies.client_ca if proxies else b"")
         )
-        # With user-supplied CAs, the TLS handshake must still reject expired certificates, because the
-        # authenticator does not check the dates of intermediate CAs.
+        # A user's CA may have intermediate CAs, and only the TLS handshake checks their dates.
         if not options.authentication.client_ca and not proxies:
             tls.skip_client_cert_date_check(context)
         if given is None:

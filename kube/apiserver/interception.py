@@ -142,19 +142,18 @@ class ApiRequestInterceptor:
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self.deadline: RequestDeadline | None = None
-        """The timeout for HTTP write requests, stored here so that ``kube shake`` can suspend it. It is None
-        until the first request arrives.
+        """The timeout of HTTP writes, exposed so that ``kube shake`` can suspend it. None before the first
+        request.
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        """An HTTP filter that drops the client's connection if a test has asked for that. It also logs
-        requests that are answered before they reach the API backend.
-        """
+        """An HTTP filter that logs the requests that never reach the API backend."""
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
         try:
             response = await inner(exchange)
         except ConnectionDroppedError:
+            # A test has injected a dropped connection.
             exchange.request.served = False
             return HttpUpgrade(_abort_connection)
         except ApiError as error:
@@ -193,8 +192,9 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """Wraps a Backend to log requests and inject faults. Pass ``is_outside=False`` for a backend that the
-    cluster's built-in components call, rather than the user.
+    """Wraps a Backend to log requests and inject faults.
+
+    Pass ``is_outside=False`` if the callers are built-in components, such as the scheduler.
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:

@@ -67,10 +67,10 @@ class FailureTrackingBackend:
         return result
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Returns {request description: reason} for the requests that failed or are blocked by a webhook.
+        """Returns {request description: reason} for the requests that failed or are stuck in a webhook.
 
-        Only requests for which `concerns(request)` is true are included. Failures caused by a store outage
-        are included only if `outages` is true.
+        - ``concerns``: selects the requests to report.
+        - ``outages``: whether to report failures caused by a store outage.
         """
         found = {}
         if webhooks := self._unanswered():

@@ -57,8 +57,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """A function that returns those of a pod's images that have neither a simulated behaviour nor a local
-    program. It is used to warn about Helm tests that would pass without running anything.
+    """Given a pod, returns the images for which no simulation script or local program is set. A Helm test
+    with such an image runs nothing, so it gets a warning.
     """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""

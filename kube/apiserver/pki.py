@@ -61,9 +61,7 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _CSR_BACKDATE: Final = timedelta(minutes=5)
 _SHORT_LIFETIME_THRESHOLD: Final = timedelta(hours=8)
-"""Signed certificates are backdated. As upstream, if the requested lifetime is at least this long, the expiry
-moves earlier by the same amount, so that backdating does not extend the lifetime.
-"""
+"""From this lifetime on, the backdating of a CSR's certificate counts toward the lifetime."""
 
 _KEY_USAGE_FLAGS: Final = (
     *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment", "key_agreement"),
@@ -195,6 +193,7 @@ class CertificateAuthority:
         """
         made, lifetime = datetime.fromtimestamp(int(now), UTC), timedelta(seconds=seconds)
         backdate = _CSR_BACKDATE
+        # As upstream, a 1 h certificate expires in 1 h, but a 24 h certificate expires in 23 h 55 min.
         end = made + (lifetime if lifetime < _SHORT_LIFETIME_THRESHOLD else lifetime - backdate)
         flags, purposes = _parse_usages(usages)
         content = request.content
@@ -282,12 +281,10 @@ def _new_certificate_builder(
 def _sign_certificate(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
-    """Sets the certificate's validity period and signs it.
-
-    Tools that freeze time in tests replace ``datetime`` with a subclass, and `cryptography` may then accept
-    only that subclass. This function therefore tries ``datetime`` and each of its subclasses.
-    """
+    """Sets the certificate's validity period and signs it."""
     deterministic = True if HAS_DETERMINISTIC_ECDSA and isinstance(key, ec.EllipticCurvePrivateKey) else None
+    # Test tools that freeze time replace `datetime` with a subclass. `cryptography` may then accept only that
+    # subclass, so try each one.
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
     errors = []
     for kind in kinds:

@@ -14,9 +14,7 @@ IN_PROCESS_AGENT: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
 _MULTIPLE_NAMESPACES: Final = ""
 _STREAMING_SUBRESOURCES: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""The subresources that need both `get` and `create` permission. WebSocket clients need `get`, and SPDY
-clients need `create`. Since Kubernetes 1.35, WebSocket clients need `create` too.
-"""
+"""The subresources that need both `get` and `create` permission."""
 
 
 class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel"):
@@ -106,6 +104,8 @@ class RequestLog:
         elif request.verb == "watch":
             self._record_required_permission(request, "list")
         elif request.resource in _STREAMING_SUBRESOURCES:
+            # SPDY clients need `create`. WebSocket clients need `get`, and since Kubernetes 1.35 `create`
+            # too.
             self._record_required_permission(request, "get")
             self._record_required_permission(request, "create")
 
@@ -142,11 +142,10 @@ class RequestLog:
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:
         """Returns YAML for the minimal RBAC roles that allow every request made by this user and user agent.
 
-        Requests that have since been dropped from the log count too. Permissions used in only one namespace
-        go into a Role, and the rest into a ClusterRole.
+        A permission used in only one namespace goes into a Role, and any other into a ClusterRole. Requests
+        still count after they drop out of the log. Raises ValueError if no request matches.
 
-        Requests from ``Cluster.client`` count only if no other client matches. Raises ValueError if no
-        request matches.
+        ``Cluster.client`` is ignored if any other client matches.
         """
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 

@@ -78,8 +78,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps a post-start hook to the other kube-apiserver hooks that it replaces. Each of those names also gets a
-health check, because monitoring tools expect it.
+"""Extra health check names for each post-start hook. Upstream has a separate hook for each name, and
+monitoring tools expect them all.
 """
 
 
@@ -141,15 +141,14 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` until it succeeds, and returns True. Gives up and returns False after ``refusals``
-        failures, not counting failures during a store outage.
-        """
+        """Retries ``work`` and returns whether it succeeded. Gives up after ``refusals`` failures."""
         attempt = 0
         while True:
             try:
                 await work()
             except (ApiError, StorageError, StoreError) as error:
                 self._report_error(name, str(error))
+                # A failure during a store outage does not count.
                 refusals -= not is_store_outage(error)
                 if not refusals:
                     return False

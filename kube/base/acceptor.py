@@ -16,9 +16,7 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""How long to sleep before closing the listeners, so that the event loop handles pending socket events.
-Otherwise asyncio reports an error if a client connects at that moment.
-"""
+"""A sleep this short lets the event loop handle pending socket events once."""
 
 PLAIN_CONNECT_ITERATIONS: Final = 4
 """How many event loop iterations it takes to set up an accepted non-TLS connection. Shutdown waits this long,
@@ -126,6 +124,7 @@ class ConnectionAcceptor:
         """Stops accepting connections. After this returns, no protocol gets a new connection. Idempotent."""
         if not self._listeners:
             return
+        # Without this sleep, asyncio reports an error if a client connects just as the listeners close.
         await asyncio.sleep(ONE_ITERATION_SECONDS)
         await self._accepting.aclose()
         for _ in range(PLAIN_CONNECT_ITERATIONS):

@@ -97,8 +97,9 @@ class AliasFinder:
 
 
 def build_moved_module_getattr(package: str) -> Callable[[str], Any]:
-    """Returns a module-level ``__getattr__`` that keeps old imports working after a package has taken over a
-    module's name. It looks up unknown attributes in that module, under the module's new name.
+    """Returns a ``__getattr__`` that keeps old imports working for a package that used to be a module.
+
+    For example, ``kube.kubelet.node.X`` resolves to ``kube.kubelet.node.state.X``.
     """
 
     def get_attribute(name: str) -> Any:

@@ -8,9 +8,7 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""The byte limit is not checked while a queue holds at most this many items. This saves time for fast
-readers, and lets a watch's initial events have any size.
-"""
+"""The byte limit applies only to queues with more items than this."""
 
 
 class QueueByteLimitTracker(Generic[T]):
@@ -29,6 +27,7 @@ class QueueByteLimitTracker(Generic[T]):
         """Records the ``added`` items and returns whether the limit is exceeded. ``waiting`` is the queue
         length before adding them.
         """
+        # Not measuring a short queue saves time, and lets a watch's initial events have any size.
         if waiting <= UNMEASURED_QUEUE_LENGTH:
             self._sizes = None
             return False

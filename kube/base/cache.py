@@ -27,12 +27,11 @@ _ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResult
 
 
 def _get_serialized_field_names(part: object) -> object:
-    """Returns a Struct class's field names, so that they count towards a cache entry's estimated size. They
-    matter because a CRD's field names can be arbitrarily long.
-    """
+    """Returns a Struct class's field names, or None for any other value."""
     return getattr(part, "__struct_encode_fields__", None)
 
 
+# Field names count toward a cache entry's size, because a CRD can make them arbitrarily long.
 _encode_for_sizing: Final = msgspec.msgpack.Encoder(enc_hook=_get_serialized_field_names).encode
 
 

@@ -40,9 +40,7 @@ CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
 
 
 MAX_DEPTH: Final = 16
-"""The maximum length of a chain of ``Cause.parent`` links. Longer chains are cut back to their root, so that
-an endless reconcile loop does not leak memory.
-"""
+"""The maximum length of a chain of ``Cause.parent`` links."""
 
 
 class because:  # noqa: N801  # reads as a statement: with because(cause)
@@ -122,6 +120,7 @@ class CauseFactory:
         if above is None:
             return self.create_root_cause(name)
         if above.depth >= MAX_DEPTH:
+            # Link to the root instead, so that an endless reconcile loop does not leak memory.
             *_, above = above.iter_self_and_ancestors()
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 

@@ -35,12 +35,10 @@ QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 
 
 async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
-    """Yields to other tasks if this kind of work has used up its time slice for the current event loop
-    iteration.
+    """Yields to other tasks if the time slice of ``queue`` is used up.
 
-    - ``cost``: the estimated microseconds of the work that the caller does next. It is charged to the slice,
-      because a simulated clock does not advance during work.
-    - ``queue``: the kind of work. Defaults to the value that this task passed last.
+    - ``cost``: the estimated microseconds of the caller's next work. A simulated clock can't measure them.
+    - ``queue``: the kind of work, such as "pods". Defaults to the value that this task passed last.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -76,14 +74,13 @@ class _EventLoopTimeSlice:
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The most recently woken task. For the rest of this time slice, it may keep running even though
-        other tasks are waiting. None if many tasks are waiting.
+        """The task woken last, which may skip the queue until this time slice ends. None if the queue is
+        long.
         """
 
     def renew(self) -> None:
-        """Starts a new time slice and wakes waiting tasks. More tasks are woken than will probably fit into
-        the slice; those that don't fit keep their place in the queue.
-        """
+        """Starts a new time slice and wakes waiting tasks."""
+        # Wake more tasks than will probably fit into the slice. The extra ones keep their place in the queue.
         for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
             if not woken.done():
                 woken.set_result(None)
@@ -101,7 +98,7 @@ class CheckpointScheduler:
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The share of the current event loop iteration that each kind of work (requests, controllers, ...) may use."""
+        """The current time slice of each kind of work, such as "requests"."""
         self._context = Context()
 
     def may_continue_without_yielding(self, cost: int, queue: Queue) -> bool:

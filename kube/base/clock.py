@@ -231,8 +231,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # For these two clock types, read the faster `loop.time` instead. It does not include the clock
-            # jumps that tests make, so the `record_jump` method adds those.
+            # `loop.time` is faster than these two clocks. When a test makes the clock jump, `loop.time`
+            # misses the jump, and `record_jump` adds it.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()

@@ -78,13 +78,9 @@ def charge_loop_work_budget(units: int) -> None:
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module without blocking the event loop. Call this from a function that ``offload``
-    runs.
-
-    On the event loop, a first import raises TooSlowForLoopError, which makes ``offload`` rerun the function
-    in a thread.
-    """
+    """Imports a large module without blocking the event loop. Call this only inside ``offload``."""
     if module not in _LOADED:
+        # On the event loop, this raises TooSlowForLoopError. `offload` then reruns its function in a thread.
         charge_loop_work_budget(LOOP_BUDGET)
         import_module(module)
         _LOADED.add(module)

@@ -4,7 +4,7 @@ from typing import Any
 
 
 class PicklableError(Exception):
-    """An exception that can be pickled and copied even if its constructor's parameters do not match ``args``."""
+    """An exception that can be pickled and copied, whatever parameters its ``__init__`` takes."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _unpickle_error, (type(self), self.args), vars(self)

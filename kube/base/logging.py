@@ -23,9 +23,7 @@ _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResortLogHandler(logging.Handler):
-    """A fallback for applications that have not configured logging. It prints the log records that come from
-    user code, such as custom controllers, and drops all others.
-    """
+    """Prints log records from user code, such as custom controllers, if logging is not configured."""
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)

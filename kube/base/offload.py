@@ -26,9 +26,7 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
-"""After a computation that costs at most this much, an API request continues without yielding to other tasks.
-That is safe, because API Priority and Fairness already limits the requests per event loop iteration.
-"""
+"""The cost up to which a computation counts as cheap."""
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would
 compete with the loop for the GIL.
@@ -53,6 +51,8 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         finally:
             spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
+            # An API request need not yield after cheap work: API Priority and Fairness already limits the
+            # requests per event loop iteration.
             if spent > _NEGLIGIBLE_COST or QUEUE.get() != "requests":
                 await checkpoint(DEFAULT_COST_MICROSECONDS + spent // COST_UNITS_PER_MICROSECOND)
             return result

@@ -109,9 +109,8 @@ class TimerScheduler:
         self._sleeper = None
 
     def _fire_due_timers(self, now: float, fence: int) -> None:
-        """Runs the timers that are due. Only timers with a sequence number below `fence` run, so a timer that
-        a callback adds has to wait for the next call.
-        """
+        """Runs the due timers whose sequence number is below ``fence``."""
+        # The fence makes a timer added by a callback wait for the next call.
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)
             call, timer.call = timer.call, None

@@ -144,8 +144,8 @@ class Checker:
             if overload.member != member:
                 continue
             if _are_obviously_incompatible(given, overload.arguments):
-                # Skip the overload, but still use up the type variable numbers that trying it would have
-                # used. Those numbers appear in error messages.
+                # Error messages show type variables by number. Advance the counter as if this overload had
+                # been tried, to keep those numbers the same.
                 self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)

@@ -249,8 +249,8 @@ def _child_type(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # If a field's name is a CEL reserved word, only its escaped form (`__namespace__`) gets the schema's size
-    # limit. The plain form (`namespace`) gets none.
+    # A field named after a reserved word has two spellings, such as `__namespace__` and `namespace`. Only the
+    # first gets the schema's size limit.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -148,7 +148,7 @@ def equal(left: Any, right: Any, seen: ComparedPairsTracker | None = None) -> bo
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
     if _is_list_like(left) and _is_list_like(right):
-        # If the left list has x-kubernetes-list-type set or map, its own `==` does the comparison.
+        # Lists with x-kubernetes-list-type `set` or `map` have their own `==`, which ignores order.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 

@@ -68,12 +68,9 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _lock_name_reservation(self) -> Iterator[None]:
-        """Keeps other processes from checking or reserving the cluster name during the ``with`` block. Raises
-        CommandError.
-
-        ``is_running`` checks a name by briefly locking it. Without this guard, a cluster that starts at that
-        moment would think the name is taken.
-        """
+        """Locks out other processes that want to check or reserve the cluster name. Raises CommandError."""
+        # `is_running` tests a name by locking it briefly. Without this second lock, a cluster that starts at
+        # that moment would find its name taken.
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_LOCK_TIMEOUT_SECONDS * 100)):
                 try:

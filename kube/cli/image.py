@@ -131,10 +131,7 @@ def import_(file: Path, name: str, folder: Path) -> None:
 
 @contextmanager
 def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
-    """Yields a seekable archive: the file itself, or a temporary copy of a pipe. Raises CommandError.
-
-    The copy goes in ``folder``, because /tmp may be in memory.
-    """
+    """Yields ``file``, or a seekable temporary copy if ``file`` is a pipe. Raises CommandError."""
     if str(file) != "-" and file.is_file():
         yield file
         return
@@ -146,6 +143,7 @@ def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
                     "the input is a terminal; pipe an archive in: docker save IMAGE | kube image import -"
                 )
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            # Avoid /tmp, which may be in memory.
             copy = stack.enter_context(TemporaryFile(dir=folder))
             shutil.copyfileobj(source, copy)
         except OSError as error:

@@ -128,7 +128,8 @@ def kube() -> None:
 
 def main() -> None:
     """The console script. A user error prints one line and exits with code 1 or 2, without a traceback."""
-    if sys.stdout is None:  # stdout is closed: open /dev/null, so that no other file gets descriptor 1
+    # If stdout is closed, the next file opened would get descriptor 1. Let /dev/null take it.
+    if sys.stdout is None:
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # stdout stays open until the process exits
     try:
         kube.main(prog_name="kube", standalone_mode=False)

@@ -30,13 +30,11 @@ def find_kubeconfig(given: Path | None) -> Path | None:
 
 
 def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
-    """Returns the kubeconfig path of a ``kube up`` cluster. The file may not exist. Raises CommandError.
-
-    $KUBECONFIG is used only if it selects a ``kube up`` cluster. This keeps callers from creating or printing
-    credentials for a production cluster.
-    """
+    """Returns the kubeconfig path of a ``kube up`` cluster. The file may not exist. Raises CommandError."""
     if given is not None:
         return given.expanduser()
+    # Follow $KUBECONFIG only to a `kube up` cluster. Callers create and print credentials, which must not
+    # happen for a production cluster.
     if name is None and (path := _kubeconfig_from_environment()):
         return path
     cluster = NamedCluster(name or _default_running_cluster_name())
@@ -54,9 +52,7 @@ def _default_running_cluster_name() -> str:
 
 
 def _kubeconfig_from_environment() -> Path | None:
-    """If $KUBECONFIG selects a ``kube up`` cluster, returns that cluster's own kubeconfig file. Otherwise
-    returns None.
-    """
+    """Returns the kubeconfig file of the ``kube up`` cluster that $KUBECONFIG points to, or None."""
     if not os.environ.get("KUBECONFIG"):
         return None
     try:
@@ -69,8 +65,7 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # A cluster started without a name is missing from the list above, so recognize it by its kubeconfig
-    # context name.
+    # `list_running_clusters` misses clusters started without a name. Recognize those by their context.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

@@ -96,8 +96,8 @@ def compute_renewal_time(certificate: str, rng: SeededRandom) -> float:
 async def _wait_until_renewal(certificate: str, clock: Clock, rng: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = compute_renewal_time(certificate, rng)
-    # A clock that is already before notBefore just lags behind the signer's clock, and renewing would not
-    # help. In that case, only stop waiting if the clock is set back even further.
+    # Our clock may lag behind the signer's, so that notBefore is still in the future. Renewing would not help
+    # then, so keep `begin` in the past.
     begin = min(validity_period(certificate)[0], clock.now() - _MAX_SLEEP_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _MAX_SLEEP_SECONDS))

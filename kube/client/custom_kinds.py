@@ -27,10 +27,9 @@ class CustomResourceTracker:
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
-        """Updates the resource table after a CRD change, and returns (removed resource, added resource).
-        Either may be None.
+        """Updates the resource table after a CRD change.
 
-        If the CRD serves several API versions, only one of them is returned.
+        Returns (removed resource, added resource). Either may be None.
         """
         crd = new or old
         assert crd is not None
@@ -49,6 +48,7 @@ class CustomResourceTracker:
                 self._table.add(resource)
         if after:
             self._resources_by_crd[name] = after
+        # Report only the first API version of the CRD.
         gone, come = (next(iter(resources), None) for resources in (before, after))
         if gone is not None and come is not None and gone.gvk == come.gvk:
             return None, None

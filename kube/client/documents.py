@@ -115,8 +115,7 @@ def _scan_json_values(
     The first value must be an object. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    # Parse a slice instead of the whole text, for speed. A JSONDecodeError scans all text before the error to
-    # compute its line number.
+    # Slice for speed: a JSONDecodeError counts all lines before the error, from the start of the string.
     part = text[start:end]
     position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):

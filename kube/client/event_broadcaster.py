@@ -42,9 +42,7 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Events are normally written one at a time, so that they don't slow down pod starts. Once this many have
-been written and no new event has arrived, the rest are written concurrently.
-"""
+"""After this many writes with no new event, the backlog is written concurrently."""
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
 on unreachable nodes.
@@ -118,9 +116,7 @@ class EventBroadcaster:
         towards the concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writer tasks that have yielded to other tasks. They are not waiting for the server,
-        so they are no sign of a stall.
-        """
+        """The number of writer tasks waiting at a ``checkpoint``. Stall detection ignores them."""
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
         """The number of Event writes to the API server that have started since a component last recorded a
@@ -155,9 +151,9 @@ class EventBroadcaster:
     ) -> "SourceEventRecorder":
         """Returns an event recorder for a component.
 
-        - ``host``: the node name, for a component that runs on each node.
-        - ``client``: the API client to use for that node's events, if not the default one.
-        - ``actions``: maps each reason to the Event's ``action`` field. If given, events.k8s.io/v1 is used.
+        - ``host``: the node name, for a per-node component such as the kubelet.
+        - ``client``: writes that node's events instead of the default client.
+        - ``actions``: the Event's ``action`` for each reason. Passing it selects the events.k8s.io/v1 API.
         """
         if client is not None:
             self._clients[host] = client
@@ -170,13 +166,13 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # Resetting this counter keeps the broadcaster writing one event at a time. Once the queue is half
-        # full, let the counter grow, so that concurrent writes begin.
+        # A new event postpones concurrent writing, unless the queue is already half full.
         if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
 
     def _start_writer_if_needed(self) -> None:
+        # Normally use a single writer, so that events don't slow down pod starts.
         is_alone = self._writes_since_last_event < WRITES_BEFORE_CONCURRENCY and not self._stalled_writers
         most = 1 if is_alone else self._stalled_writers + CONCURRENT_WRITES
         if not self._is_writer_starting and self._writers < most:
@@ -220,8 +216,7 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    # Let other tasks run. Event writes wait in the same queue as work on pods, so that they
-                    # don't overtake that work.
+                    # Wait in line with the work on pods, so that event writes don't overtake it.
                     await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
@@ -315,8 +310,8 @@ class EventBroadcaster:
             try:
                 await self._send_event_write(write)
             except ConnectionFailedError as error:
-                # Unless the connection was refused, the server may have created the event, so retry with a
-                # patch.
+                # The server may have created the event before the connection broke, so retry with a patch. A
+                # refused connection created nothing.
                 write.is_new = write.is_new and error.refused
                 raise
             except ApiError as error:

@@ -29,12 +29,11 @@ _UNKNOWN_FIELD_PATTERN: Final = re.compile(r'unknown field "(.*?)"')
 _PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
-    # If one of these arguments has the wrong type, convert it instead of raising an error. Existing programs
-    # rely on this.
+    # Existing programs pass these with the wrong type, such as limit="10", so convert rather than raise.
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    # ``name`` is the second positional parameter, so in a call like patch(obj, model) it holds the patch.
+    # In patch(obj, model), the model arrives as `name`, the second positional parameter.
     "name": models.to_manifest,
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,

@@ -140,9 +140,9 @@ async def watch_until_predicate_holds(
     names: Iterable[tuple[str, str]],
     holds: Callable[[Any], bool] = lambda _: True,
 ) -> None:
-    """Waits until each (namespace, name) in ``names`` has satisfied the predicate ``holds`` at least once.
+    """Waits until ``holds(obj)`` has been true at least once for each named object. Raises ApiError.
 
-    Raises ApiError. The first watch request is not retried.
+    ``names`` are (namespace, name) pairs.
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
@@ -162,6 +162,7 @@ async def watch_until_predicate_holds(
                         if not waiting:
                             return
         except (ApiError, WatchFellBehindError) as error:
+            # Retry only if an earlier watch request succeeded.
             if not was_accepted:
                 raise
             retries.raise_unless_retryable(error)

@@ -19,9 +19,7 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _TIMER_TOLERANCE_SECONDS: Final = 1e-6
-"""A delayed item counts as due this many seconds early. Otherwise a rounding error could restart its timer
-forever on a simulated clock.
-"""
+"""A delayed item counts as due this many seconds early."""
 
 
 class Result(Struct, frozen=True):
@@ -194,6 +192,7 @@ class WorkQueue(Generic[K]):
     def enqueue_due_items(self) -> None:
         """Adds the items whose delay has expired."""
         heap, waiting = self._waiting_heap, self._waiting
+        # Without the tolerance, a rounding error could restart the timer forever on a simulated clock.
         due = self._now() + _TIMER_TOLERANCE_SECONDS
         while heap and heap[0][0] <= due:
             ready, _, item = heapq.heappop(heap)

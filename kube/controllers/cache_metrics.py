@@ -84,12 +84,11 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. The metric label ``state`` selects which ones count: those
-    that are attached (actual state), or those that are not being deleted (desired state).
-    """
+    """Counts VolumeAttachments per volume plugin, for the actual or the desired ``state``."""
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"
         for each in attachments
+        # Actual means attached. Desired means not being deleted.
         if (each.status.attached if state.startswith("actual") else each.metadata.deletion_timestamp is None)
     )
     return [((plugin, state), count) for plugin, count in found.items()]

@@ -164,9 +164,7 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Divides the number ``most`` into shares that are proportional to ``sizes``. Each share is rounded up,
-    so the last shares may come out smaller.
-    """
+    """Splits ``most`` in proportion to ``sizes``, rounding up: 10 over [20, 20, 20] gives [4, 4, 2]."""
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:

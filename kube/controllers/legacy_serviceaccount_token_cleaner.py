@@ -45,8 +45,7 @@ def choose_cleanup_action(
 ) -> Step:
     """Decides whether to keep a token, mark it as invalid or delete it.
 
-    A token is kept if it was created or used since the Unix time ``oldest``. A user-created token (one that
-    its ServiceAccount does not list) is always kept.
+    A token created or used since the Unix time ``oldest`` is kept.
     """
     meta, oldest_day = secret.metadata, format_date(oldest)
     created = meta.creation_timestamp
@@ -57,6 +56,7 @@ def choose_cleanup_action(
         return "keep"
     if account is None or meta.annotations.get(ACCOUNT_UID, "") not in ("", account.metadata.uid):
         return "keep"
+    # If the ServiceAccount does not list the token, a user created it.
     if all(each.name != meta.name for each in account.secrets):
         return "keep"
     if any(meta.name in pod_secret_names(pod) for pod in pods):

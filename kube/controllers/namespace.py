@@ -32,9 +32,7 @@ PODS: Final = ("", "pods")
 FINALIZER_ESTIMATE_SECONDS: Final = 15
 """The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
 FIRST_RETRY_SECONDS: Final = 0.25
-"""The first retry delay for a namespace that is not empty yet. The delay doubles with each retry, up to about
-half of the estimated deletion time.
-"""
+"""The first retry delay for a namespace that is not empty yet. It doubles with each retry."""
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
     "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),

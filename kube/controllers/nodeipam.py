@@ -44,10 +44,9 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. ``_open`` is the length of the range of subnets that is
-        allocated first, and ``_first`` is the index at which that range starts.
-        """
+        """The total number of subnets."""
         self._first = 0
+        """Allocation uses the ``_open`` subnets that start at this index, before any others."""
         if not cluster_cidr:
             small = self._overlapping_indexes(SMALL_DEFAULT_CIDR)
             self._first, self._open = small.start, len(small)
@@ -147,8 +146,9 @@ class NodeIpamController:
         return (Watch(Node, self._track_node_cidrs),)
 
     def _track_node_cidrs(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Updates the set of used pod CIDRs when a node changes. At startup, this runs for every node before
-        any CIDR is allocated.
+        """Updates the set of used pod CIDRs when a node changes.
+
+        At startup, every existing node passes through here before the first allocation.
         """
         if new is None:
             if old is not None:

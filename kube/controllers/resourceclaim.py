@@ -195,8 +195,7 @@ class ResourceClaimController:
         try:
             return await self._find_or_create_claim(user, each)
         except (ApiError, NotYetError) as error:
-            # The space before the colon is deliberate. Upstream prints the claim's name there, which is still
-            # empty.
+            # Keep the space before the colon: upstream prints an empty claim name there.
             which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
             text = f"{type(each).__name__} {each.name}: {which}{error}"
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)

@@ -178,8 +178,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(resource)
-        # If the object is a ResourceClaim generated for a pod, its quota usage depends on that pod. The pod
-        # is not available here, so schedule a full recount.
+        # The usage of a pod's generated ResourceClaim depends on the pod, which is not available here.
+        # Recount the whole quota later.
         if extended.resources and extended_resource_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -264,8 +264,9 @@ class ResourceQuotaController:
     def _with_claim_owner_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """Returns ``extended`` with the quota usage of the pod that this ResourceClaim was generated for.
-        Returns it unchanged if the claim was not generated for a pod's extended resources.
+        """Returns ``extended``, adding the quota usage of the claim's pod.
+
+        Only a ResourceClaim generated for a pod's extended resources has such a pod.
         """
         name = extended_resource_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

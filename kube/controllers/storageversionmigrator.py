@@ -218,9 +218,7 @@ class StorageVersionMigratorController:
     async def _update_crd_status(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
-        """Records the migration's state in the CRD's status. If the migration succeeded and the CRD did not
-        change meanwhile, also removes the old versions from ``status.storedVersions``.
-        """
+        """Records the migration's state in the CRD's status."""
         of = migration.spec.resource
         try:
             crd = await self._client.get(CustomResourceDefinition, f"{of.resource}.{of.group}")
@@ -241,6 +239,7 @@ class StorageVersionMigratorController:
         held = find_condition(crd.status.conditions, "StorageMigrating")
         if reason == "MigrationSucceeded":
             if held is not None and held.observed_generation == metadata.generation:
+                # The CRD did not change during the migration, so no object uses an old version now.
                 written["storedVersions"] = [each.name for each in crd.spec.versions if each.storage]
             else:
                 condition["message"] = (

@@ -18,8 +18,9 @@ does not change the TTL.
 
 
 def select_ttl_boundary_index(step: int, nodes: int) -> int:
-    """Returns the index of the entry in ``_STEPS`` whose range contains the node count. Where ranges overlap,
-    the one closest to ``step``, the index in use so far, wins.
+    """Returns the index of the ``_STEPS`` entry for this many nodes. ``step`` is the current index.
+
+    For example, 95 nodes fit entries 0 and 1, so a cluster at either entry stays there.
     """
     while nodes > _STEPS[step][1]:
         step += 1

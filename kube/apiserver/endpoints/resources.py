@@ -157,13 +157,11 @@ class ResourceRequestHandler:
         return patch
 
     async def _get_stored_json(self, info: RequestInfo, route: ResourceRoute, user: UserInfo) -> bytes:
-        """Returns the stored JSON of the object being updated, or b"" if it does not exist.
-
-        This read skips authorization, because the JSON is used only for size checks and is never sent to the
-        client.
-        """
+        """Returns the stored JSON of the object being updated, or b"" if it does not exist."""
         call = replace(_build_backend_request(info, route, NO_OPTIONS, None), verb="get")
         try:
+            # Skipping authorization is safe: the JSON is used only for size checks, and never reaches the
+            # client.
             found = await self._backend.call(call, user, [], is_permitted=True)
         except ApiError as error:
             if error.code not in (404, 405):

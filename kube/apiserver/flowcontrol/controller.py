@@ -1,11 +1,7 @@
-"""Admits, queues or rejects each HTTP request, depending on whether its priority level has a free seat
-(concurrency slot).
+"""Admits, queues or rejects each HTTP request (API Priority and Fairness).
 
-The configuration is read from the server's watch caches and reloaded when they change.
-
-A GET runs to completion without yielding to the event loop, so a concurrency limit alone can't limit CPU
-load. Each priority level therefore also has a work limit per event loop iteration. Requests over that limit
-are queued.
+A request needs a free seat (concurrency slot) at its priority level. The configuration is reloaded from the
+watch caches when they change.
 """
 
 import asyncio
@@ -36,6 +32,8 @@ from kube.client.typed import TypedClient
 
 T = TypeVar("T")
 
+# Seats alone can't limit CPU load: a GET never yields to the event loop, so GETs never overlap. Requests over
+# this second limit are queued too.
 WORK_LIMIT_PER_ITERATION: Final = 64
 """The maximum work per priority level in one event loop iteration: requests started plus response chunks sent."""
 WAIT_SECONDS: Final = 15.0
@@ -43,9 +41,7 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A priority level counts as overloaded once requests have been queuing continuously for this many seconds.
-This is measured in process CPU time, so that waiting for a webhook does not count.
-"""
+"""How long requests may keep queuing before their priority level counts as overloaded."""
 _OVERLOAD_RESET_SECONDS: Final = 1.0
 """A priority level's burst or overload is over once none of its requests has been queued for this long."""
 _FIELD_MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
@@ -164,11 +160,8 @@ class FlowController:
         return waiter
 
     def count_chunks_toward_work_limit(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """Yields the chunks of a long response, and counts each toward the priority level's work limit.
-
-        Sending chunks takes no API Priority and Fairness seat, because a stalled client would hold that seat
-        forever.
-        """
+        """Yields the chunks of a long response, and counts each toward the priority level's work limit."""
+        # Take no concurrency seat here, because a stalled client would hold the seat forever.
         for piece in pieces:
             if not flow.level.exempt:
                 flow.level.pieces += 1
@@ -228,6 +221,7 @@ class FlowController:
 
 def _queue_timeout(level: PriorityLevel, now: float) -> float:
     """Records that a request is being queued at this priority level, and returns how many seconds it may wait."""
+    # Measure CPU time, so that waiting for a webhook does not count as overload.
     used = time.process_time()
     if now - level.last_wait > _OVERLOAD_RESET_SECONDS:
         level.crowded_since = used

@@ -20,9 +20,7 @@ class _RequestQueue:
     def __init__(self, service: float) -> None:
         self.requests: deque[QueuedRequest] = deque()
         self.service = service
-        """The seconds that this queue's requests have run in total. A new queue inherits the value of the
-        most recently served queue, because starting at zero would give it an unfair advantage.
-        """
+        """The total seconds that this queue's requests have run."""
 
 
 class QueuedRequest:
@@ -54,6 +52,8 @@ class FairQueue:
         number = min(lengths, key=lengths.__getitem__)
         if lengths[number] >= length:
             return None
+        # A new queue starts with the run time of the queue served last. Zero would put it ahead of all
+        # others.
         queue = self._queues.setdefault(number, _RequestQueue(self._served))
         waiter = QueuedRequest(queue)
         queue.requests.append(waiter)

@@ -61,15 +61,13 @@ class PriorityLevel:
         chunk of a long response.
         """
         self.pieces = 0
-        """The number of response chunks sent in this event loop iteration. They count toward the next
-        iteration's work limit.
+        """The response chunks sent in this event loop iteration. The next iteration starts ``steps`` at this
+        count.
         """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The value of ``time.process_time()`` when the current overload began, that is, when requests
-        started to queue.
-        """
+        """The ``time.process_time()`` at which requests started to queue."""
 
 
 class SeatAllocator:
@@ -134,8 +132,9 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def reset_work_and_admit_waiters(self) -> bool:
-        """Resets each priority level's count of work done in this event loop iteration, and admits queued
-        requests. Returns whether this method must be called again in the next iteration.
+        """Resets the work counters for a new event loop iteration, and admits queued requests.
+
+        If the result is True, call this method again in the next iteration.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

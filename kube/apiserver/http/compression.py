@@ -36,19 +36,15 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
-    """Returns the data as a complete gzip member. No compressor state is kept between calls, so idle streams
-    use no memory for it.
-
-    Small and very large data is stored uncompressed in the member. Compressing very large data would block
-    the event loop.
-    """
+    """Returns the data as a self-contained gzip member, so that a stream needs no compressor between writes."""
     packer = zlib.compressobj(
+        # Level 0 does not compress. Small data is not worth it, and huge data would block the event loop.
         _LEVEL if GZIP_THRESHOLD_BYTES < len(data) <= 2 * _CHUNK_BYTES else 0,
         zlib.DEFLATED,
         _GZIP_WINDOW_BITS,
     )
-    # Flush first, so that the final gzip block is empty. Go clients do not return data from a final block
-    # until more bytes arrive.
+    # Go clients hold back the data of a final gzip block until more bytes arrive. Z_SYNC_FLUSH puts all data
+    # before the final block.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

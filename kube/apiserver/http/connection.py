@@ -95,9 +95,7 @@ class Connection(asyncio.Protocol):
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
         self._head_to_reparse = b""
-        """The headers of a request that asked for an unsupported protocol upgrade, with `Upgrade` removed.
-        They are parsed again as an ordinary request.
-        """
+        """A request's headers without its unsupported `Upgrade` header, waiting to be parsed again."""
         self._is_http_1_0: bool | None = None
         """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
         one request.

@@ -40,10 +40,10 @@ def create_server_context(pair: "KeyPair | None", client_ca: bytes) -> ssl.SSLCo
 
 
 def skip_client_cert_date_check(context: ssl.SSLContext) -> None:
-    """Makes the TLS handshake accept expired client certificates. The authenticator checks the dates later,
-    so the client gets a 401 or can use a token instead.
+    """Makes the TLS handshake accept expired client certificates.
 
-    Do not use this with intermediate CAs, because the authenticator does not check their dates.
+    The client then gets a 401 from the authenticator, or can use a token instead. Do not call this if there
+    are intermediate CAs: nothing would check their dates.
     """
     context.verify_flags |= _NO_CHECK_TIME
 

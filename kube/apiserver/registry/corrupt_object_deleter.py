@@ -20,9 +20,7 @@ UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 
 
 class CorruptObjectDeleter(ObjectDeleter):
-    """Deletes a stored object that cannot be decoded, unless it is modified during the deletion. There is no
-    decoded object, so ``self.object`` is always None.
-    """
+    """Deletes a stored object that cannot be decoded. ``self.object`` is always None."""
 
     _revision = 0
 
@@ -45,6 +43,7 @@ class CorruptObjectDeleter(ObjectDeleter):
         raise errors.conflict(resource, name, PreconditionError(self._key, why))
 
     async def attempt_delete(self) -> None:
+        # Nothing is deleted if the object has changed since it was found corrupt.
         if self._ctx.dry_run or await self._storage.delete_corrupt(self._key, self._revision):
             details = StatusDetails(name=self._ctx.name, kind=self._ctx.resource.kind)
             self.outcome = StatusResult(Status(status="Success", details=details)), True

@@ -28,20 +28,18 @@ FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
 class NextDeletionAction(msgspec.Struct, frozen=True):
-    """The next step of a deletion. ``options`` includes the effective grace period.
-
-    ``step`` is one of:
-    - ``remove``: remove the object from storage.
-    - ``mark``: store ``object`` with its deletionTimestamp.
-    - ``wait``: do nothing, because the object is already being deleted.
-
-    For ``mark``, the ``keeps`` field is true if finalizers or a grace period delay the removal.
-    """
+    """The next step of a deletion."""
 
     step: Literal["remove", "mark", "wait"]
+    """- ``remove``: remove the object from storage.
+    - ``mark``: store ``object`` with its deletionTimestamp.
+    - ``wait``: do nothing, because the object is already being deleted.
+    """
     object: Any
     options: DeleteOptions
+    """The request's options, with the effective grace period."""
     keeps: bool = False
+    """For ``mark``: whether finalizers or a grace period delay the removal."""
 
 
 def validate_delete_options(options: DeleteOptions) -> list[FieldError]:

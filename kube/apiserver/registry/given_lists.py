@@ -31,8 +31,8 @@ ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] =
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""Maps (apiVersion, kind) to the paths of the list fields that appear in JSON even when they are empty.
-Fields nested in a `listType=atomic` list are not listed here.
+"""The lists that appear in JSON even when empty, by (apiVersion, kind). Lists inside a `listType=atomic` list
+are left out.
 """
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 

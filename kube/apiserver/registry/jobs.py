@@ -53,8 +53,7 @@ class JobStrategy(Strategy):
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        # If a Job has no labels, defaulting makes it share the template's labels dict. The `is` check detects
-        # that.
+        # Defaulting gives a Job without labels the same dict object as its template, hence the `is`.
         has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:

@@ -104,7 +104,8 @@ def ignore_timestamp_only_changes(obj: Any, old: Any) -> Any:
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
         return obj
-    if replace(old, metadata=obj.metadata) != obj:  # fast path: something outside of metadata changed
+    # Fast path: a field outside of metadata changed, so the update is not a no-op.
+    if replace(old, metadata=obj.metadata) != obj:
         return obj
     kept = replace(obj, metadata=replace(obj.metadata, managed_fields=held))
     if kept != old:

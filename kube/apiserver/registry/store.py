@@ -331,8 +331,8 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # Always set a limit, as upstream does. A list with a limit is read at exactly the requested
-        # resourceVersion.
+        # Always set a limit, as upstream does. With a limit, resourceVersion=N means "exactly N", not "N or
+        # newer".
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:

@@ -162,34 +162,31 @@ class Strategy:
     def prepend_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """Returns the errors from the metadata validation that all kinds share, followed by ``faults``. As in
-        upstream, an error may appear twice.
+        """Validates the metadata, and returns those errors followed by ``faults``.
 
-        Call this whenever finalizers change, because many kinds do not validate finalizers themselves.
+        Call this whenever finalizers change: many kinds do not validate finalizers themselves.
         """
         if (ctx.resource.group, self.resource.kind) in _KINDS_WITHOUT_METADATA_CHECK:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
         elif self.resource.kind in _KINDS_WITHOUT_METADATA_DIFF:
             compared = validation.collect_errors(validate_object_meta_update, new.metadata, old.metadata)
             faults = [fault for fault in faults if not _remove_error_if_present(compared, fault)]
+        # An error may appear twice, as in upstream.
         return [*self.validate_metadata(new, old), *faults]
 
     def select_update_blocking_errors(
         self, ctx: Context, faults: list[FieldError], old: Any
     ) -> list[FieldError]:
-        """Returns the validation errors that should reject the update.
-
-        Errors that the old object already had do not block status updates or finalizer removal. Otherwise an
-        invalid imported object could never be deleted. Custom resources rely on validation ratcheting
-        instead.
-        """
+        """Returns the validation errors that should reject the update."""
         is_deleted = old.metadata.deletion_timestamp is not None
+        # Custom resources need no filtering here, because they have validation ratcheting.
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        # If the stored generation is negative, controllers copy that invalid value to observedGeneration.
-        # Ignore the resulting errors.
+        # Controllers copy an invalid generation, such as -1, to observedGeneration. Allow that.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
+        # An imported object may already be invalid. Its old errors must not block status updates or finalizer
+        # removal, or the object could never be deleted.
         known = self.prepend_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [
             each

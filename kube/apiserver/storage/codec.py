@@ -34,15 +34,13 @@ class Codec:
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
-        """Returns the object's JSON. It is encoded into a buffer and then copied, because the bytes that
-        msgspec returns directly can take up to 50% more memory than needed.
-        """
+        """Returns the object's JSON."""
         # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
-        # Take the shared buffer and leave an empty one in its place, so that no other thread writes to it
-        # during this call.
+        # Swap the shared buffer out, so that no other thread can write to it meanwhile.
         buffer, self._buffer = self._buffer, bytearray()
+        # Encode into a buffer and copy it, because msgspec's own result can use 50% more memory than needed.
         encode_into(obj, buffer)
         value = empty_lists_to_null(obj, bytes(buffer))
         if len(value) <= MAX_REUSED_BUFFER_BYTES:
@@ -50,8 +48,9 @@ class Codec:
         return value
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
-        """Returns the object, and whether it is exactly what was stored (no conversion or defaulting was
-        needed). Raises DecodeError.
+        """Returns (object, is_exact). Raises DecodeError.
+
+        ``is_exact`` is False if the stored value needed conversion or defaults.
         """
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None

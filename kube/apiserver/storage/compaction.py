@@ -49,16 +49,16 @@ class StoreCompactor:
         self._pause = SIZE_CHECK_INTERVAL
 
     async def run(self, grown: asyncio.Event | None = None) -> None:
-        """Runs compaction until cancelled. Store errors are logged, and the next check retries.
+        """Runs compaction until cancelled. Store errors are logged and retried.
 
-        The caller may set the ``grown`` event to have the size of the store's history checked. If this event
-        is given, the size is not polled while the history is small.
+        Set the ``grown`` event to trigger a check of the store's history size.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
                 tasks.start(self._compact_whenever_store_grows(grown), name="growth")
             while True:
                 until_due = self._seen_at + self._interval - self._clock.monotonic()
+                # A small history needs no polling if `grown` reports its growth.
                 is_small = grown is not None and self._pause == SIZE_CHECK_INTERVAL
                 await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
                 await self._try_compact_if_needed()

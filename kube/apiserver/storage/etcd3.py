@@ -152,7 +152,7 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        # The watch cache shares this entry object, and may already have set its revision.
+        # The watch cache gets the same `entry` through `note=`, and may have set the revision first.
         if not entry.revision:
             entry.set_revision(result.revision)
         return entry

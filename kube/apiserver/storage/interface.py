@@ -34,8 +34,7 @@ _JSON_THROUGH_UID_PATTERN: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches the start of an object's JSON, through the uid field. The resourceVersion field is inserted after
-the match, to keep upstream's field order.
+"""Matches an object's JSON up to and including the uid field. Upstream puts resourceVersion right after it.
 """
 
 
@@ -83,13 +82,13 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
     """The offset in ``value`` at which to insert the resourceVersion, or 0 if unknown."""
 
     def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
-        """Sets the revision once the write has committed. Later calls do not change it.
+        """Sets the revision once the write has committed. Later calls keep the first revision.
 
-        Mutating the object is safe, because it is not shared before the commit. Pass the store's record as
-        ``stored`` to avoid keeping a second copy of the key and value.
+        Pass the store's record as ``stored`` to share its key and value, which saves memory.
         """
         if not self.revision:
             self.revision = revision
+            # Mutating the object is safe, because it is not shared before the commit.
             force_setattr(self.object.metadata, "resource_version", str(revision))
         if stored is not None and self._value is stored.content:
             self._value, self.key = stored, stored.key
@@ -112,10 +111,9 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns the object's JSON as three chunks to be concatenated. This inserts the resourceVersion
-        without copying all of the stored bytes.
+        """Returns the object's JSON from byte ``start`` on, as three chunks to concatenate.
 
-        The first ``start`` bytes are omitted. They must not extend beyond the kind and apiVersion fields.
+        ``start`` may skip at most the kind and apiVersion fields.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -126,6 +124,7 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
             ):
                 self._version_at = found.end()
             if at := self._version_at:
+                # Insert the resourceVersion without copying the rest of the stored bytes.
                 return value[start:at], b'"resourceVersion":"%d",' % self.revision, memoryview(value)[at:]
             self._encoded = to_single_line(empty_lists_to_null(self.object, encode(self.object)))
         return b"", b"", memoryview(self._encoded)[start:]
@@ -176,23 +175,20 @@ class EventSink(Protocol):
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
-    """The objects that a list or a watch selects.
-
-    - ``namespace``, ``name``: restrict the storage key.
-    - ``matches``: checks all other conditions.
-    - ``index``: a (field, value) condition that the cache can look up in an index.
-    - ``residual``: like ``matches``, but without the ``index`` condition.
-    """
+    """The objects that a list or a watch selects."""
 
     namespace: str = ""
     name: str = ""
     matches: Callable[[Any], bool] | None = None
+    """Checks all conditions other than ``namespace`` and ``name``."""
     index: tuple[str, str] | None = None
+    """An indexed condition, such as ("spec.nodeName", "node-1")."""
     residual: Callable[[Any], bool] | None = None
+    """Like ``matches``, but without the ``index`` condition."""
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
     shard: str = ""
-    """The normalized shard selector. It is only echoed in the list response, and is not used for filtering."""
+    """The normalized shard selector, to echo in the list response. ``matches`` does the filtering."""
 
     @property
     def selects_whole_namespace(self) -> bool:

@@ -1,8 +1,9 @@
-"""Attaches objects with a TTL (Events) to shared etcd leases
-(k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go).
+"""Expires objects with a TTL (Events) through shared etcd leases.
 
-An object may outlive its TTL by 5%, up to one minute. Unlike upstream, this server deletes the oldest objects
-early if there are too many, by revoking their lease.
+An object may outlive its TTL by 5%, up to one minute. Upstream does the same in
+k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go.
+
+Unlike upstream, the oldest objects are deleted early if there are too many.
 """
 
 import asyncio

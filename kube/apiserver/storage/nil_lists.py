@@ -1,7 +1,6 @@
-"""Handles the values that upstream serializes as null: zero timestamps, and empty lists in fields without
-`omitempty`.
+"""Handles the values that upstream writes as null: zero timestamps and some empty lists.
 
-Fields are matched by their full path, because free-form JSON may contain keys with the same names.
+For example, a Role without rules has ``"rules": null``, because the Go field lacks `omitempty`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -47,6 +46,7 @@ class _JsonFieldValueReplacer:
     """Replaces the JSON value ``old`` with ``new`` in the field at ``path``."""
 
     def __init__(self, path: str, old: str, new: str) -> None:
+        # Match the full path, because free-form JSON may contain a key with the same name.
         self._path = path.split(".")
         self._old, self._new = Raw(old.encode()), Raw(new.encode())
         self.hint = f'"{self._path[-1]}":{old}'.encode()

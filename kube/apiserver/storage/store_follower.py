@@ -177,8 +177,7 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            # The store is unavailable. Return False so that the cache restarts, which waits for the store and
-            # logs the outage.
+            # The store is down. False restarts the cache, and the restart logs the outage and waits.
             return False
         return False
 

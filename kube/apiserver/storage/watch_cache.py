@@ -23,8 +23,7 @@ MAX_HISTORY: Final = 10_000
 the store.
 """
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The size limit of the watch cache's event history, counting objects at their size in the store. The history
-uses at least twice as much memory.
+"""The limit on the total stored size of the objects in the event history. Real memory use is at least double.
 """
 HISTORY_MAX_AGE_SECONDS: Final = 75.0
 """The watch cache drops events older than this, unless it holds only a few (upstream's eventFreshDuration)."""
@@ -130,12 +129,7 @@ class LazyWatchEventsForChange(Struct, eq=False):
 
 
 class WatchCache:
-    """Holds the objects of one resource as of store revision ``revision``, and the changes made since
-    revision ``floor``.
-
-    - ``prefix``: the part of each storage key before ``namespace/name`` or ``name``. It ends in a slash.
-    - ``fields``: maps each indexed field to its getter.
-    """
+    """Holds the current objects of one resource, and their recent changes."""
 
     def __init__(
         self,
@@ -145,9 +139,12 @@ class WatchCache:
     ) -> None:
         """``turned`` is called whenever the cache may have become empty or non-empty."""
         self.prefix = prefix
+        """The start of every storage key, such as ``/registry/pods/``."""
         self._start = len(prefix)
         self.revision = 0
+        """The store revision that the objects reflect."""
         self.floor = 0
+        """``history`` holds every change after this revision."""
         self.memo: dict[Any, Any] = {}
         """Memoized results that readers derived from the current state. Every change clears it."""
         self._on_emptiness_change = turned

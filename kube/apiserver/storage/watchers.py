@@ -25,8 +25,8 @@ ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[LazyWatchEventsForChange, bool, bool]
-"""One change as seen by a group of watchers: (its watch events, whether the object matched the group's index
-key before the change, whether it matches afterwards).
+"""(watch events, matched before, matches now) for one change. For watchers of the pods on one node, a pod
+that was just bound to that node gives (events, False, True).
 """
 
 

@@ -55,8 +55,8 @@ webhook timeout.
 class WebhookClient:
     """Sends requests to external servers, without forwarding the credentials of API clients.
 
-    For an untrusted target (``Target.is_guarded``), it checks that the IP address is not a forbidden one
-    before it connects.
+    With ``Target.is_guarded``, a host name is refused if it resolves to a forbidden address (see
+    ``addresses.py``).
     """
 
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:

@@ -52,9 +52,7 @@ class SimulatedPodPortResolver:
 
 
 class ServiceResolver:
-    """Resolves a Service to the address of one of its endpoints. A simulated pod's IP is not reachable, so
-    the `pods` resolver translates it to an address that is.
-    """
+    """Resolves a Service to the address of one of its endpoints."""
 
     def __init__(
         self,
@@ -85,6 +83,7 @@ class ServiceResolver:
         endpoint, target_port = self._rng.choice(found)
         pod = endpoint.target_ref
         if pod is not None and pod.kind == "Pod":
+            # A simulated pod's IP is not reachable, so look up an address that is.
             forwarded = await self._pods.resolve_port(pod.namespace or namespace, pod.name, target_port)
             if forwarded is not None:
                 return forwarded

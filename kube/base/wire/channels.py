@@ -226,7 +226,8 @@ class WebSocketChannels:
 
     def _create_channel(self, number: int) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # `last` marks the final chunk
-            if not last:  # skip the final call: it only signals EOF, which WebSocket clients don't expect
+            # The last call only signals EOF, which WebSocket clients don't expect.
+            if not last:
                 await self.send(number, data)
 
         return Channel(number, send)

@@ -97,8 +97,8 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _SET_LOOKUP_TYPES: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""The element types for which `x in [...]` can use a Python set. Each maps to the types of `x` that can equal
-such an element.
+"""The element types for which `x in [...]` can use a Python set. The values are the types of `x` that can
+match: `1.0 in [1]` is true, so `int` includes `float`.
 """
 
 
@@ -151,9 +151,7 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
 
 
 def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `+` for operands that are lists or have type `dyn`. Its CEL cost is always 1, so the result's
-    length is charged to a separate work budget to limit slow concatenations.
-    """
+    """Plans `+` for operands that are lists or have type `dyn`."""
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
     call, _ = build_dispatcher(node.function, node.overloads, [argument.type for argument in node.arguments])
@@ -162,6 +160,7 @@ def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) ->
     def run(frame: Frame) -> Any:
         result = call(left(frame), right(frame))
         if type(result) in (str, bytes, list):
+            # The CEL cost of this `+` is always 1, so a separate budget has to limit huge concatenations.
             charge_work_budget(frame, 20 * len(result))
         return result
 

@@ -22,9 +22,7 @@ _FIRST_OPERAND_KINDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""Maps each operator to the kinds of value that it accepts as its first operand. The table only affects the
-wording of "no such overload" errors.
-"""
+"""The kinds that each operator accepts as its first operand. Used only to word "no such overload" errors."""
 
 
 def build_dispatcher(

@@ -1,7 +1,7 @@
 """Compiles a type-checked syntax tree to Python closures.
 
-The closures charge the same evaluation costs as cel-go. Fixed costs are summed at compile time, and charged
-when a branch or loop iteration starts.
+Running the closures adds up the same CEL cost as cel-go. Each branch or loop iteration pays all of its fixed
+costs at once, when it starts.
 """
 
 import operator

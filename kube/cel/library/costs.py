@@ -70,8 +70,9 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Estimates how many replacements CEL's `replace` makes, and how many characters it leaves unchanged.
-    ``length`` is the length of the input, and ``found`` is the length of the search string.
+    """Estimates (replacements made, characters left unchanged) for CEL's `text.replace(old, new)`.
+
+    ``length`` is the length of `text`, and ``found`` is the length of `old`.
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length

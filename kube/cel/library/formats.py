@@ -25,7 +25,7 @@ class NamedStringFormat:
     name: str
     check: Callable[[str], Sequence[str]]
     pattern_length: int
-    """Calling ``check`` has the same CEL cost as matching a regular expression of this length."""
+    """Used for the CEL cost: ``check`` is priced like a regular expression of this length."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, NamedStringFormat) and self.name == other.name

@@ -30,8 +30,8 @@ from kube.tracing.options import TracingOptions
 
 Say = Callable[[str], None]
 Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[None]]
-"""A function that starts a component. It reports its status through the ``Say`` callback. It registers its
-cleanup on the exit stack, which is closed after the actors have stopped.
+"""A function that starts a component. ``Say`` prints a status line. The exit stack takes the component's
+cleanup, and is closed after the actors have stopped.
 """
 RUNNING_MESSAGE: Final = "runs against"
 STANDBY_MESSAGE: Final = "stands by, since another process leads, at"

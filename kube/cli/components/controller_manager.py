@@ -120,10 +120,10 @@ def controller_manager(  # noqa: PLR0917  # click passes the options as keyword 
 async def _find_permitted_controllers(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
     """Returns the controllers in ``names`` whose service accounts have a role binding. Raises CommandError.
 
-    Returns None if the client's user is not ``system:kube-controller-manager``, because the controllers then
-    don't use their service accounts.
+    Returns None if the controllers don't use service accounts.
     """
     try:
+        # Only the user system:kube-controller-manager runs the controllers under their service accounts.
         if not await is_controller_manager(client):
             return None
         unbound = await controllers_without_role_binding(client, names)

@@ -88,8 +88,7 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
         # Strip the optional component prefix, as in kube:Gate=true.
         if name in ("feature-gates", "emulated-version"):
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
-        # Remove duplicate items. Keep them in --feature-gates and --runtime-config, where the last value for
-        # a key wins.
+        # Remove duplicates, except where the last value wins: A=true,A=false,A=true must stay true.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
         return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_bool))]

@@ -106,9 +106,8 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
     found = shutil.which("kubectl")
     if folder is not None:
         own = folder / "kubectl"
-        if is_existing_non_wrapper_file(own) or (
-            found and Path(found).resolve() == own.resolve()
-        ):  # never overwrite a real kubectl, and never write a wrapper that would call itself
+        # Never overwrite a real kubectl, and never write a wrapper that would call itself.
+        if is_existing_non_wrapper_file(own) or (found and Path(found).resolve() == own.resolve()):
             return ()
     if found:
         return (str(Path(found).absolute()),)

@@ -1,7 +1,7 @@
-"""A journal file in etcd's data directory, from which the next process restores the in-memory store.
+"""Saves the in-memory store to a journal file in etcd's data directory, so that it survives a restart.
 
-The file holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. For speed,
-nothing is fsynced.
+The file holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. They may not
+survive a power failure, because fsync is skipped for speed.
 """
 
 import fcntl
@@ -29,13 +29,13 @@ _LENGTH_BYTES: Final = 8
 
 
 class JournalRecord(msgspec.Struct, array_like=True):
-    """A journal record, which holds either a full snapshot of the store or a batch of changes. A key with
-    version 0 marks a deletion. ``time`` is the time on the cluster's clock, which a test may have advanced.
-    """
+    """A full snapshot of the store, or a batch of changes."""
 
     time: float
+    """The time on the cluster's clock, which a test may have advanced."""
     revision: int
     keys: tuple[KeyValue, ...]
+    """A key with version 0 marks a deletion."""
     leases: tuple[LeaseSnapshot, ...]
 
 

@@ -1,7 +1,7 @@
 """The flags of kube-apiserver 1.33 to 1.37 that this API server does not implement.
 
-Each flag is listed with the value that describes how this server behaves anyway. Passing another value causes
-a warning or an error.
+Each flag has one supported value, such as ``--storage-backend=etcd3``. Any other value causes a warning or an
+error.
 """
 
 import re
@@ -71,8 +71,8 @@ FLAGS: Final = {
     for why, flags in (*_IGNORED_FLAGS_BY_REASON.items(), ("", _FIXED_VALUE_FLAGS))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to (its only supported value, warning text). Any other value prints the warning. If the
-warning text is empty, any other value is an error.
+"""Maps each flag to (supported value, warning for other values). An empty warning makes other values an
+error.
 """
 
 

@@ -1,10 +1,10 @@
-"""The store that is shared by the ``kube-apiserver`` and ``etcd`` programs that ``kube envtest`` installs.
+"""The store behind the ``kube-apiserver`` and ``etcd`` programs that ``kube envtest`` installs.
 
-One process owns the store at a time. The owner is the API server if it is running. Otherwise ``etcd`` becomes
-the owner when a client connects.
+The store runs in one process at a time: in the API server if that is running, or else in ``etcd`` once a
+client connects.
 
-The owner writes the journal file and serves the etcd API on a Unix socket. ``etcd`` proxies its clients to
-that socket.
+That process writes the journal file and serves the etcd API on a Unix socket. ``etcd`` proxies its clients to
+the socket.
 """
 
 import asyncio

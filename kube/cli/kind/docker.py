@@ -1,7 +1,6 @@
 """The ``docker`` wrapper that ``kube kind --skip-docker-build`` installs.
 
-It skips building the images named by ``--host-image``, whose values it receives as JSON in its first
-argument.
+It skips ``docker build`` for the images named by ``--host-image``.
 """
 
 import json
@@ -31,6 +30,7 @@ def parse_build_tags(arguments: Sequence[str]) -> list[str]:
 
 
 def main() -> None:
+    # The first argument holds the --host-image values as JSON.
     rules, arguments = parse_host_images(json.loads(sys.argv[1])), sys.argv[2:]
     tags = parse_build_tags(arguments)
     if tags and all(find_host_image(rules, tag) for tag in tags):

@@ -40,10 +40,8 @@ _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platfor
 
 
 def _validate_cluster_name(name: str) -> str:
-    """Validates a cluster name given to the ``kind`` command. Raises CommandError.
-
-    Other commands, such as ``kube down``, call the cluster ``kind-NAME``, so that must be a valid name too.
-    """
+    """Validates a cluster name given to the ``kind`` command. Raises CommandError."""
+    # The name must stay valid with a `kind-` prefix, because `kube down` calls the cluster kind-NAME.
     if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
         raise CommandError(
             f"'{name}' is not a valid cluster name: use up to 45 of a-z, 0-9, '-' and '.', with a letter or digit at both ends"
@@ -112,7 +110,7 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    # otherwise the kubeconfig entries may belong to the real kind tool, so keep them
+    # Without our directory, the kubeconfig entries may belong to the real kind tool.
     if cluster.directory.exists():
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_kubeconfig_entries(each, cluster.name)

@@ -24,7 +24,7 @@ _REPLAY_COMMAND_FLAGS: Final = (
     "nodes",
     "controllers",
 )
-"""The flags to repeat in the ``kube shake --replay`` command that is suggested to the user for rerunning one fault."""
+"""The flags that are copied into the suggested ``kube shake --replay`` command."""
 _CONFLICTING_FLAGS: Final = {
     "replay": ("only", "shard", "list", "accept"),
     "list": ("junit", "known"),

@@ -149,13 +149,12 @@ class SimulationQuestionRunner:
     def _run_and_save_scenario(
         path: Path, tree: dict[str, Any], origin: SourceCluster, *, ends_with_steps: bool
     ) -> Result:
-        """Runs the scenario whose fields are in ``tree``, and saves it to ``path`` as YAML. The file's
-        ``duration`` is set to the simulated time that the run took.
-        """
+        """Runs the scenario ``tree``, and saves it to ``path`` as YAML."""
         _refuse_to_overwrite_user_file(path, _GENERATED_FILE_HEADER.encode())
         loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)
         with TerminalProgressLine(loaded) as line:
             result = run_in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
+        # Save the simulated time that the run took as the scenario's duration.
         path.write_bytes(_to_yaml({**tree, "duration": ceil(result.simulated)}))
         return result
 

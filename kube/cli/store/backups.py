@@ -152,9 +152,7 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class BackupSource(NamedTuple):
-    """A backup file and the options for reading it. Reading is deferred, so that a command can validate its
-    other arguments first.
-    """
+    """A backup file that has not been read yet. A command can validate its other arguments before ``read``."""
 
     file: Path
     skip_hash_check: bool

@@ -135,9 +135,7 @@ async def run_member(flags: dict[str, Any]) -> None:
 
 
 class _StopSignalEvent(asyncio.Event):
-    """An event that a stop signal sets. The signal also cancels a startup in progress, which could otherwise
-    wait a long time for other members.
-    """
+    """An event that is set when the process gets a stop signal."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -146,6 +144,7 @@ class _StopSignalEvent(asyncio.Event):
     def handle_signal(self) -> None:
         self.set()
         if self._starting is not None:
+            # Startup could otherwise wait a long time for other members.
             self._starting.cancel()
 
     def mark_started(self) -> None:
@@ -161,14 +160,14 @@ class _StopSignalEvent(asyncio.Event):
 
 
 class _MemberIdentity(NamedTuple):
-    """A store member's identity. ``stored`` is true if the identity was read from the data directory. A
-    member without a stored identity starts from the Raft snapshot in the ``initial`` field.
-    """
+    """A store member's identity."""
 
     cluster_id: int
     member: int
     initial: Snapshot
+    """The Raft snapshot that a new member starts from."""
     stored: bool
+    """Whether the identity was read from the data directory."""
 
     @property
     def members(self) -> tuple[MemberInfo, ...]:

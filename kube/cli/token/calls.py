@@ -108,8 +108,7 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # Patch the ConfigMap only if this program wrote it. This program writes JSON there, while kubeadm
-        # writes YAML.
+        # Don't overwrite a ConfigMap from kubeadm. kubeadm writes YAML values, while we write JSON.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 

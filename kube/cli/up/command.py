@@ -304,7 +304,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if encryption_provider_config is not None:
         settings["encryption"] = _read_encryption_config(encryption_provider_config)
     if scheduler_config is not None:
-        # Read the file only to validate it. Its warnings are logged later, by the cluster.
+        # Only validate the file here. The cluster reads it again and logs the warnings.
         read_scheduler_config(scheduler_config, warns=False)
         settings["scheduler_config"] = scheduler_config
     if programs or programs_file is not None:

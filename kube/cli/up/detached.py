@@ -49,6 +49,7 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
         **DETACHED_POPEN_OPTIONS,
     )
     try:
+        # The child reserves the name itself. Handing it a lock from here would race with another `kube up`.
         cluster = _read_cluster_name(process)
         log_path = cluster.log.expanduser()
         while process.poll() is None and (facts := cluster.read_info()) is None:
@@ -69,11 +70,7 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
 
 
 def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
-    """Forwards the child's output until it reports its cluster name. Exits if the child exits first.
-
-    The child reserves the name itself, because handing over the name's lock would race with another ``kube
-    up``.
-    """
+    """Forwards the child process's output until it reports its cluster name. Exits if the child exits first."""
     assert process.stdout is not None
     with process.stdout:
         for line in process.stdout:

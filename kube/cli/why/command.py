@@ -112,8 +112,7 @@ async def _explain_pod(name: str, path: Path | None, context: str | None, option
                 transport.get_raw, partial(click.echo, err=True)
             )
         return await ask(client, name, read_log=read_log, **options)
-    # An exec credential plugin that fails raises KubeconfigError. A name that is invalid in a URL path raises
-    # ValueError.
+    # KubeconfigError: an exec credential plugin failed. ValueError: the name is invalid in a URL path.
     except (KubeconfigError, ValueError) as error:
         raise CommandError(str(error)) from None
     except ApiError as error:

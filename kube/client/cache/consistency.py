@@ -26,20 +26,18 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the informer cache does not show yet. The object is tracked by UID, because a delete
-    request returns no resource version to wait for.
-
-    - ``prefix``: the resource's key prefix in the store.
-    - ``is_gone``: False if the object may still exist with a deletionTimestamp.
-    """
+    """A deletion that the informer cache does not show yet."""
 
     prefix: str
+    """The resource's key prefix in the store."""
     cache: Lister[Any]
     held: ObjectMeta
     is_gone: bool = True
+    """False if the object may still exist with a deletionTimestamp."""
 
     def is_reflected_in_cache(self) -> bool:
         now = self.cache.get(self.held.namespace, self.held.name)
+        # Compare UIDs, because a delete request returns no resource version to wait for.
         if now is None or now.metadata.uid != self.held.uid:
             return True
         return not self.is_gone and now.metadata.deletion_timestamp is not None
@@ -156,12 +154,7 @@ class WriteRecordingTransport:
 
 
 class ConsistencyStore:
-    """Tracks, for each work queue key, the writes that the informer caches do not reflect yet.
-
-    - ``caches``: the informer cache of each resource, keyed by the resource's storage key prefix.
-    - ``wake(key)``: called once the caches have caught up with the key's writes.
-    - ``skipped(prefix)``: called when a reconcile is postponed because that cache is stale.
-    """
+    """Tracks, for each work queue key, the writes that the informer caches do not reflect yet."""
 
     def __init__(
         self,
@@ -171,9 +164,12 @@ class ConsistencyStore:
         skipped: Callable[[str], object] = lambda _: None,
     ) -> None:
         self.caches = caches
+        """The informer caches, by storage key prefix."""
         self._transport = transport
         self._wake = wake
+        """Called with a work queue key once the caches show its writes."""
         self._skipped = skipped
+        """Called with a stale cache's prefix when a reconcile is postponed."""
         self._behind: dict[str, list[str]] = {}
         """Maps each work queue key to the informer caches that don't reflect its writes yet. A cache is
         identified by its resource's storage key prefix.

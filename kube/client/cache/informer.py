@@ -43,9 +43,7 @@ class SharedInformer(Generic[T]):
     """Caches the selected objects and notifies listeners of changes, for as long as the ``run`` method runs.
     An exception in a listener ends ``run``.
 
-    - ``selection``: the objects to cache. If None, a subclass must call ``_set_list_watch_scope`` before
-      ``run``.
-    - ``latest``: if true, the initial list must be up to date rather than possibly stale.
+    With ``latest=True``, the initial list is never stale.
     """
 
     def __init__(
@@ -64,6 +62,7 @@ class SharedInformer(Generic[T]):
         self._indexer: Indexer[T] = Indexer()
         self._reflector = Reflector(self._indexer, chance, latest=latest)
         self._log = get_logger(__name__)
+        # Without a selection, a subclass must call `_set_list_watch_scope` before `run`.
         if selection is not None:
             self._set_list_watch_scope(selection)
         self._listeners: tuple[Listener[T], ...] = ()

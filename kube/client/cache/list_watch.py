@@ -66,9 +66,7 @@ class _ListOrWatchAttempt:
 class ListWatch(Generic[T]):
     """Keeps a cache (``reflector.indexer``) in sync with the server by listing and watching.
 
-    The ``tell`` callback gets each list or watch result. It must queue the result, or return False to stop
-    the watch. To apply a queued result to the cache, iterate over ``receive(result)``. ``start`` resumes a
-    stopped watch from the reflector's position.
+    The caller queues the results from ``tell``, and applies each by iterating over ``receive(result)``.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -87,6 +85,7 @@ class ListWatch(Generic[T]):
         self.selection = selection
         self.reflector = reflector
         self.tell = tell
+        """Called with each list or watch result. Returning False stops the watch until the next ``start``."""
         self._tasks = tasks
         self._clock = clock
         self.attempt: _ListOrWatchAttempt | None = None
@@ -115,10 +114,9 @@ class ListWatch(Generic[T]):
             yield from changes
 
     def iter_changes_by_event(self, message: ListWatchResultMessage) -> Iterable[Sequence[Change[T]]]:
-        """Applies a list or watch result to the cache one event at a time, and yields each event's changes.
-        The caller must exhaust the iterator.
+        """Applies a list or watch result to the cache, and yields the changes of one event at a time.
 
-        While the caller handles an event's changes, that event's trace context (``Cause``) is active.
+        The caller must exhaust the iterator.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 
@@ -126,6 +124,7 @@ class ListWatch(Generic[T]):
         apply = self.reflector.apply_event
         current = CURRENT.get()
         for event in events:
+            # The caller handles the yielded changes in the event's trace context.
             CURRENT.set(event.cause if event.cause is not None else current)
             if changes := apply(event):
                 yield changes

@@ -77,15 +77,15 @@ class Indexer(Lister[T]):
         self._indexes = {**self._indexes, name: buckets}
 
     def list(self, selector: LabelMatcher | None = None, *, namespace: str | None = None) -> tuple[T, ...]:
-        """Lists the matching objects. Large namespaces are searched through a label index, built on first
-        use. This matters for the disruption controller, which lists pods on every pod change.
-        """
+        """Lists the matching objects."""
         if (
             not isinstance(selector, Selector)
             or namespace is None
             or len(self.objects_in_namespace(namespace)) < _LARGE_NAMESPACE_SIZE
         ):
             return super().list(selector, namespace=namespace)
+        # Search a large namespace through label indexes, built on first use. The disruption controller needs
+        # the speed: it lists pods on every pod change.
         buckets = []
         for term in selector.requirements:
             name = f"label {term.key}"

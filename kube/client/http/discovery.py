@@ -15,10 +15,10 @@ from kube.client.http.transport import HTTPTransport
 async def discover_resources(
     transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False
 ) -> list[str]:
-    """Discovers the server's resources, and adds the missing ones to the table. Queries only the built-in API
-    groups if ``built_in`` is true, and only the other groups if it is false.
+    """Adds the server's resources to the table. Raises ApiError.
 
-    Returns the errors of group versions that could not be read. Raises ApiError.
+    ``built_in`` chooses which API groups to query: the built-in ones, or all others. Returns an error message
+    for each group version that could not be read.
     """
     failures: list[str] = []
 
@@ -31,8 +31,7 @@ async def discover_resources(
             return
         for resource in resources_from_discovery(group, version, found):
             if resource.gvr not in table:
-                # Only the scale subresource needs an entry, because it has its own type. Other subresources
-                # use the type of their parent resource.
+                # Keep only /scale, which has its own type. Other subresources use their parent's type.
                 scales = (each for each in resource.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(resource, subresources=typed))

@@ -60,14 +60,10 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 BASE_DECOMPRESSION_LIMIT: Final = 32 << 20
 MAX_COMPRESSION_RATIO: Final = 100
-"""A limit that guards against decompression bombs. A response may expand to 32 MiB plus this factor times its
-compressed size. A larger response is requested again without compression.
-"""
+"""A response may decompress to ``BASE_DECOMPRESSION_LIMIT`` plus this many times its compressed size."""
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
-"""A dummy request to pass to ``_send`` to disable the timeout. This works because watch requests have no
-overall timeout.
-"""
+"""A dummy watch request. ``_send`` sets no timeout for watches, so passing this disables the timeout."""
 
 
 class CredentialProvider(Protocol):
@@ -317,6 +313,7 @@ class HTTPTransport:
                     content.total_bytes
                     > BASE_DECOMPRESSION_LIMIT + MAX_COMPRESSION_RATIO * content.total_raw_bytes
                 ):
+                    # This may be a decompression bomb. Turn compression off for the retry.
                     self._accepts_gzip = False
                     what = f"the response inflates to more than {MAX_COMPRESSION_RATIO} times its size"
                     raise ConnectionFailedError(f"{self._server}: {what}", broken=True)

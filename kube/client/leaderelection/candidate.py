@@ -87,11 +87,10 @@ class LeaseCandidateState:
             self.leads_until = 0.0
 
     def record_lease_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. To be safe, the renewal is dated to ``began``, when the
-        request was sent.
-        """
+        """Records a successful write of the Lease. ``began`` is when the request was sent."""
         self.lease = lease
         self._seen_at = began
+        # Count from `began`, so that a slow response can't extend the leadership.
         self.leads_until = began + self._config.renew_deadline if self.is_leader else 0.0
 
     def can_acquire(self, elapsed: float) -> bool:

@@ -50,10 +50,8 @@ class LeaderElector:
         predecessors: Container[str] = (),
         elapsed: Callable[[], float] | None = None,
     ) -> None:
-        """``predecessors`` are the identities of exited processes, whose Lease can be taken over immediately.
-
-        ``elapsed`` is a monotonic clock that keeps running while the process is suspended. It defaults to
-        ``clock.monotonic``.
+        """- ``predecessors``: the identities of exited processes. Their Lease can be taken over immediately.
+        - ``elapsed``: replaces ``clock.monotonic``. It must keep running while the process is suspended.
         """
         self._config = config if config is not None else ElectionConfig()
         self._candidate = LeaseCandidateState(identity, self._config, predecessors)
@@ -381,9 +379,7 @@ class LeaderGatedTransport:
 _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The task that is performing the leader's current API write, and its LeaderElector. Child tasks inherit
-context variables, so the task is stored to let them ignore the value.
-"""
+"""The task that is making an API write as the leader, and its LeaderElector."""
 
 
 def current_elector() -> LeaderElector | None:
@@ -391,6 +387,7 @@ def current_elector() -> LeaderElector | None:
     leader election.
     """
     acting = _CURRENT_WRITER.get()
+    # Compare the task, because child tasks inherit the context variable and must ignore it.
     return acting[1] if acting is not None and acting[0] is asyncio.current_task() else None
 
 

@@ -54,15 +54,14 @@ class CronJobController:
         return (Watch(CronJob, self._queue_keys_for_cron_job_change), Watch(Job, jobs, INDEXES))
 
     def _queue_keys_for_cron_job_change(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
-        """Returns the CronJob's key, so that it is reconciled immediately. If the schedule has changed,
-        returns no key and instead queues a reconcile for the next start time.
-        """
+        """Returns the work queue keys to reconcile now after a CronJob change."""
         keys = own_key(old, new)
         if old is None or new is None:
             return keys
         before, after = (each.spec for each in (old, new))
         if (before.schedule, before.time_zone) == (after.schedule, after.time_zone):
             return keys
+        # The schedule changed, so reconcile at the next start time instead of now.
         try:
             left = seconds_until_next_run(new, parse_schedule(new), self._current_datetime())
         except CronError:

@@ -36,12 +36,11 @@ class MutableCronJobStatus(Struct):
         )
 
     def restore_status_from_existing_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Restores the last schedule time and the active list from the existing Jobs, so that a failed status
-        update does not start a Job twice.
-        """
+        """Restores the last schedule time and the active list from the existing Jobs."""
         known = self.last_schedule or ""
         for job in jobs:
             started = _get_scheduled_time(job, now)
+            # A failed status update can leave a Job unrecorded. Record that Job, or it would start twice.
             if started is not None and started > known:
                 self.last_schedule = max(self.last_schedule or started, started)
                 if not is_finished(job):

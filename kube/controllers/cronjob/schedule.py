@@ -17,13 +17,13 @@ INTERVAL_TOO_SHORT_MESSAGE: Final = "time difference between two schedules is le
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """Describes the times at which a CronJob was due between ``earliest`` and now. ``time`` is the latest of
-    these times, or None. ``missed`` estimates how many there were.
-    """
+    """The times at which a CronJob was due between ``earliest`` and now."""
 
     earliest: datetime
     time: datetime | None = None
+    """The latest due time, if any."""
     missed: int = 0
+    """The estimated number of due times."""
 
 
 _MIN_DATETIME: Final = datetime(2, 1, 1, tzinfo=UTC)

@@ -107,16 +107,14 @@ def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) ->
 def new_replica_set_annotations(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
-    """Returns the annotations for the Deployment's newest ReplicaSet. ``known`` holds its current
-    annotations. If a rollback reuses an old ReplicaSet, its previous revision number is added to the
-    revision-history annotation.
-    """
+    """Returns the annotations for the Deployment's newest ReplicaSet, given its current ones in ``known``."""
     own = deployment.metadata.annotations
     found = {**known, **{name: value for name, value in own.items() if name not in ANNOTATIONS_TO_SKIP}}
     text = known.get(REVISION, "")
     if not text or (text.isdecimal() and int(text) < revision):
         found[REVISION] = str(revision)
         if text:
+            # A rollback reuses this ReplicaSet. Remember its previous revision number.
             found[REVISION_HISTORY] = _append_revision_history(known.get(REVISION_HISTORY, ""), text)
     if not exists:
         found |= build_replica_annotations(deployment)

@@ -56,12 +56,7 @@ def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) 
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
 ) -> list[ReplicaSetScaleAction]:
-    """Returns the actions that scale the active ReplicaSets to the Deployment's size, proportionally if there
-    are several.
-
-    Even a ReplicaSet that keeps its size gets an action, to update its desired-replicas annotation. A stale
-    annotation would block the rollout.
-    """
+    """Returns the actions that scale the active ReplicaSets to the Deployment's size."""
     single = _sole_active_or_latest_replica_set(new, old)
     wanted = spec_replicas(deployment)
     if single is not None:
@@ -69,6 +64,8 @@ def plan_scaling(
     if is_new_replica_set_complete(deployment, new):
         return [ReplicaSetScaleAction(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
     sets = filter_active_replica_sets([*old, *([] if new is None else [new])])
+    # Even a ReplicaSet that keeps its size needs an action, to update its desired-replicas annotation. A
+    # stale annotation would block the rollout.
     if not is_rolling_update(deployment):
         return [ReplicaSetScaleAction(each.metadata.name, spec_replicas(each)) for each in sets]
     return _plan_proportional_scaling(deployment, sets)

@@ -38,8 +38,9 @@ class OwnerKeyMapper(Generic[T]):
     def __init__(
         self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector] | None
     ) -> None:
-        """``selector`` is a function that returns an owner's label selector, or None for owners that never
-        adopt orphans. If it is given, ``lister`` must have the indexes in ``OWNER_INDEXES``.
+        """``selector`` returns an owner's label selector. Pass None if the owners never adopt orphans.
+
+        With a ``selector``, ``lister`` must have the ``OWNER_INDEXES``.
         """
         self._kind = kind
         self._group = group

@@ -166,10 +166,11 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
 def make_stale_sync_counter(
     metrics: Metrics, controller: str, resources: Iterable[Resource]
 ) -> Callable[[str], None]:
-    """Returns a function to call whenever a sync has to wait for a stale cache. The function takes the cached
-    resource's ``storage_prefix`` and increments a metric. It does nothing for controllers that lack this
-    metric in Kubernetes.
+    """Returns a function that counts one sync postponed by a stale cache.
+
+    Call the function with the ``storage_prefix`` of the stale resource.
     """
+    # Upstream has this metric only for these controllers.
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None
     family = metrics.counter(

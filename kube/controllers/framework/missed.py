@@ -15,10 +15,7 @@ FAILED_CHANGE_PREFIX: Final = "missed:"
 
 
 class WatchHandlerRetrier:
-    """Wraps a controller to retry its failed watch event handlers (``Watch.keys``) with backoff.
-
-    A retry presents the object as newly added, or as deleted if it no longer exists.
-    """
+    """Wraps a controller, and retries with backoff when one of its ``Watch.keys`` handlers raises."""
 
     def __init__(
         self, controller: Controller, listers: Listers, enqueue: Callable[[str, float], None]
@@ -77,6 +74,7 @@ class WatchHandlerRetrier:
         held = self._listers.lister(watch.kind).get_by_key(name)
         last = self._last[key]
         is_there = held is not None and held.metadata.uid == last.metadata.uid
+        # Replay the change as an add, or as a delete if the object is gone.
         for each in watch.keys(None, held) if is_there else watch.keys(last, None):
             self._enqueue(each, 0)
         del self._last[key]

@@ -39,8 +39,9 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def throttle_by_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. If pods
-        still have to be created or deleted, pass ``more=True`` to skip the delay.
+        """Delays the key's next reconcile in proportion to the ``count`` of pods scanned.
+
+        Pass ``more=True`` if pods remain to be created or deleted. There is no delay then.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))

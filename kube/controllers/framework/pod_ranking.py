@@ -51,8 +51,9 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def ages_relative_to_youngest_pod(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """Returns the age of each ready pod in ``doomed`` (the pods to delete), as a multiple of the age of the
-    youngest ready pod in ``pods``.
+    """Returns the relative age of each ready pod in ``doomed``, the pods to delete.
+
+    If the youngest ready pod in ``pods`` is 10 s old, a 30 s old pod gets 3.
     """
 
     def pod_age_seconds(pod: Pod) -> float:

@@ -48,8 +48,7 @@ def shortest_delay(*waits: float | None) -> float | None:
 class ReplacementBackoff:
     """Applies a growing delay when a pod has to be replaced again and again.
 
-    There is a separate delay for each pair of the methods' arguments ``key`` (the pod's owner) and ``place``
-    (a node name or pod name).
+    Each ``key`` (the pod's owner) has a separate delay per ``place`` (a node name or pod name).
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:

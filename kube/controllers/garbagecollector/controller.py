@@ -142,8 +142,8 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                # The graph may be half updated. Remove the object from the graph, so that its next watch
-                # event adds it from scratch.
+                # The object's graph node may be half updated. Reset it, so that the next watch event rebuilds
+                # it.
                 graph.reset_to_virtual_node(obj.metadata.uid)
                 raise
             if keys:

@@ -317,10 +317,8 @@ class OwnershipGraph:
     def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Returns the next kind and name under which to look for an owner that was not found as ``denied``,
-        or None. There can be several, because the ownerReferences of different dependents may describe the
-        same UID differently.
-        """
+        """Returns the next kind and name to try for an owner that was not found as ``denied``, or None."""
+        # Two dependents may give different kinds or names for the same owner UID.
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)
             for dependent in dependents

@@ -56,8 +56,8 @@ REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZ
 ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
 DELAY_PER_POD: Final = 1e-3
-"""Each of a Job's pods adds this many seconds to the delay between its reconciles. This is more than in other
-controllers, so that finished pods are handled in batches.
+"""The delay between a Job's reconciles, in seconds per pod. It is higher than in other controllers, to handle
+finished pods in batches.
 """
 MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
@@ -146,8 +146,8 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_invalid_status_error(error):
-                # The API server rejects the Job's status, so the pods can never be counted. Remove the
-                # tracking finalizer from terminating pods, so that they don't block namespace deletion.
+                # The Job's status can't be saved, so its pods will never be counted and lose their finalizer.
+                # Release the terminating pods now, or they would block namespace deletion.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_pods(
                     [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH

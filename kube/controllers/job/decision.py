@@ -34,16 +34,14 @@ from kube.controllers.job.policies import match_pod_failure_policy
 
 
 class PodActions(Struct, frozen=True):
-    """The next actions for a Job. Pods are either created or deleted, never both.
-
-    - ``track``: active pods that need their tracking finalizer back, because deleting them failed.
-    - ``wait``: the seconds until the Job is requeued.
-    """
+    """The next actions for a Job. Pods are either created or deleted, never both."""
 
     create: tuple[Pod, ...] = ()
     delete: tuple[Pod, ...] = ()
     track: tuple[Pod, ...] = ()
+    """Active pods that lost their tracking finalizer in a failed deletion, and need it back."""
     wait: float | None = None
+    """The seconds until the Job is requeued."""
 
     @property
     def action(self) -> str:

@@ -99,9 +99,7 @@ def _index_sort_key(index: int | None) -> int:
 
 
 def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobCondition | None) -> bool:
-    """Returns whether the pod's tracking finalizer can be removed, which is when the pod or its Job has
-    finished. In an Indexed Job, a failed pod keeps the finalizer while it waits to be replaced.
-    """
+    """Returns whether the pod or its Job has finished, so that the tracking finalizer can be removed."""
     job = seen.job
     if (
         job.metadata.deletion_timestamp is not None
@@ -111,6 +109,7 @@ def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobConditio
         return True
     if not is_pod_failed(job, pod):
         return False
+    # In an Indexed Job, a failed pod keeps the finalizer while it waits to be replaced.
     index = get_valid_completion_index(job, pod)
     waiting = None if index is None else seen.replaced.get(index)
     return waiting is None or waiting.metadata.uid != pod.metadata.uid

@@ -234,6 +234,7 @@ class KwokController:
         return (
             node is not None
             and node.metadata.annotations.get(MANAGED) == "fake"
+            # Fake heartbeats would hide a failure of the real kubelet.
             and not _is_registered_by_kubelet(node)
         )
 
@@ -421,13 +422,10 @@ class KwokController:
 
 
 def _is_registered_by_kubelet(node: Node) -> bool:
-    """Returns whether a kubelet created the Node, according to its managedFields. Such a Node is not
-    simulated, because fake heartbeats would hide a failure of the real kubelet.
-
-    Entries older than the Node were copied from another Node, and are ignored.
-    """
+    """Returns whether a kubelet created the Node, according to its managedFields."""
     return any(
         entry.manager == "kubelet"
+        # An entry older than the Node was copied from another Node.
         and (entry.time or "") >= (node.metadata.creation_timestamp or "")
         and b'"f:annotations":{".":' in bytes(entry.fields_v1 or b"")
         for entry in node.metadata.managed_fields

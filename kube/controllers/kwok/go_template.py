@@ -75,8 +75,9 @@ class _TemplateParser:
         yield "text", rest
 
     def parse_block(self) -> tuple[Step, str]:
-        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and what ended it:
-        "end", "else ...", or "" at the end of the template.
+        """Parses up to the next ``{{end}}`` or ``{{else}}``, and returns (compiled block, closing tag).
+
+        The closing tag is "end", "else ...", or "" at the end of the template.
         """
         steps: list[Step] = []
         for kind, text in self._parts:

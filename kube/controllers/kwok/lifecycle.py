@@ -64,14 +64,13 @@ class StageLifecycle:
         self.queries = JqQueries(queries)
 
     def select_stage(self, subject: ObjectWithExpressionResults, rng: random.Random) -> Stage | None:
-        """Picks a random KWOK Stage that matches the object, by weight. Stages with an invalid weight are a
-        last resort.
-        """
+        """Picks one of the KWOK Stages that match the object, at random by weight."""
         fitting = [stage for stage in self.stages if _stage_matches(stage, subject)]
         if len(fitting) < 2:
             return fitting[0] if fitting else None
         weights = [_compute_stage_weight(stage, subject) for stage in fitting]
         if not any(weight > 0 for weight in weights):
+            # No weight is positive. Prefer the Stages whose weight is at least valid.
             known = [stage for stage, weight in zip(fitting, weights, strict=True) if weight != _UNSET]
             return rng.choice(known or fitting)
         return rng.choices(fitting, [max(weight, 0) for weight in weights])[0]

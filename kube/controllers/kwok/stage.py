@@ -58,8 +58,10 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a KWOK Stage runs. It is a random value between the duration and the jitter duration.
-    If the jitter duration is less than the duration, the delay equals the jitter duration.
+    """The delay before a KWOK Stage runs. The "jitter duration" is an upper bound.
+
+    A duration of 2 s with a jitter duration of 5 s gives a random 2 to 5 s. With a jitter duration of 1 s, it
+    gives 1 s.
     """
 
     duration_milliseconds: int | None = None

@@ -186,17 +186,15 @@ class NodeLifecycleController:
         return Result(self._seconds_until_next_pass())
 
     def _seconds_until_next_pass(self) -> float | None:
-        """Returns the seconds until all nodes must be checked again, or None if no check is needed.
-
-        Checks are aligned to multiples of the monitor period, so that one node's heartbeats don't affect when
-        another node is marked Unknown.
-        """
+        """Returns the seconds until all nodes must be checked again, or None if no check is needed."""
         config, now = self._config, self._environment.monotonic()
         due = now
         if not (self._roster.unsettled or self._to_mark):
             if (oldest := self._roster.oldest_heartbeat()) is None:
                 return None
             due = max(now, oldest + min(config.monitor_grace_period, config.startup_grace_period))
+        # Round up to a multiple of the monitor period. Otherwise one node's heartbeats would shift the time
+        # at which another node is marked Unknown.
         return due - now + config.monitor_period - due % config.monitor_period
 
     async def _monitor_node_health(self, now: float) -> None:
@@ -298,10 +296,8 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _plan_no_execute_taint(self, known: ObservedNode) -> bool:
-        """Returns whether the node has a NoExecute taint that must be removed or replaced now.
-
-        If the node needs such a taint and has none yet, it is instead added to its zone's rate-limited
-        tainting queue.
+        """Returns whether the node's NoExecute taint must be removed or replaced now. May queue the node for
+        tainting.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = compute_readiness_taint_changes(known.node)
@@ -311,6 +307,7 @@ class NodeLifecycleController:
                 del self._roster.unsettled[name]
         elif add and not remove:
             zone.remove_node(name)
+            # Adding a new taint is rate limited per zone.
             zone.enqueue_node(name)
         return bool(remove)
 

@@ -295,8 +295,7 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            # Warn only about metrics that did not fail last time. A failed metric leaves an empty entry in
-            # status.currentMetrics.
+            # Warn only if the metric did not fail last time. An empty `type` marks an earlier failure.
             if number >= len(known) or known[number].type:
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"

@@ -21,13 +21,12 @@ NOT_SERVED_MESSAGE: Final = "the server could not find the requested resource"
 
 
 class MetricError(Exception):
-    """Raised when no replica count can be computed from a metric. ``context`` is a prefix for the message,
-    which is added when the error is wrapped in ``MetricEvaluationError``.
-    """
+    """Raised when no replica count can be computed from a metric."""
 
     def __init__(self, message: str, context: str = "") -> None:
         super().__init__(message)
         self.context = context
+        """The text that ``MetricEvaluationError`` puts before the message."""
 
 
 class PodMetricSample(Struct, frozen=True):

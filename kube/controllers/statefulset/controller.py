@@ -102,9 +102,7 @@ class StatefulSetController:
     def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Returns the key of the pod's StatefulSet. If a pod without an owner was deleted, returns the key of
-        the StatefulSet that may be waiting to create a pod with that name.
-        """
+        """Returns the keys of the StatefulSets to reconcile after a pod change."""
         found = tuple(observe(old, new))
         if old is None or new is not None:
             return found
@@ -113,6 +111,7 @@ class StatefulSetController:
                 self._evicted.setdefault(key, set()).add(old.metadata.name)
         if found:
             return found
+        # A deleted pod `web-0` without an owner may have blocked StatefulSet `web` from using that name.
         namespace, name = old.metadata.namespace, old.metadata.name.rpartition("-")[0]
         waiting = self._sets.get(namespace, name)
         return () if waiting is None else (meta_namespace_key(waiting),)
@@ -146,8 +145,8 @@ class StatefulSetController:
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
         if stateful_set.spec.update_strategy.type == "Recreate":
-            # The Recreate strategy needs a feature gate that is off by default. Controllers can't read
-            # feature gates, so assume that it is off.
+            # Controllers can't read feature gates, so assume that StatefulSetRecreateStrategy is off, its
+            # default.
             why = "uses Recreate strategy but feature gate StatefulSetRecreateStrategy is disabled"
             self._environment.recorder.event(
                 stateful_set, WARNING, "UnknownStrategy", f"statefulset {key} {why}"
@@ -189,11 +188,12 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Delays the replacement of pods that were rejected or evicted before they ran, by removing them from
-        the plan. Returns the seconds until the next backoff expires.
+        """Removes the pod replacements that must still wait from the plan. Returns the shortest wait in
+        seconds.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
+        # Back off only for pods that were rejected or evicted before they ran.
         names = [pod.metadata.name for pod in step.ended if failed_before_running(pod)]
         names += [name for name in created if name in evicted]
         waits = {name: self._replacements.reserve_replacement_or_get_delay(key, name) for name in names}

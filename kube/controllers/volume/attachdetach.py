@@ -54,9 +54,7 @@ ATTACHMENTS_BY_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""Maps (node name, waiting for an attach) to the time when the wait began. The flag is False when the
-controller waits for the volume to be unmounted.
-"""
+"""When each wait began. The key is (node name, True) for an attach, and (node name, False) for an unmount."""
 
 
 class AttachDetachController:
@@ -117,12 +115,11 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detached from the node. If the node has just enabled
-        controller-managed attachment, enqueues all volumes of its pods.
-        """
+        """Returns the keys of the volumes to reconcile after a node change."""
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
         if new is not None and _node_uses_attach_controller(new) and not _node_uses_attach_controller(old):
+            # The node has just enabled controller-managed attachment.
             pods = self._pods.by_index(BY_NODE, new.metadata.name)
             return [name for pod in pods for name in self._volume_keys_for_pod_change(None, pod)]
         if old is None or (
@@ -131,6 +128,7 @@ class AttachDetachController:
             and old.spec.taints == new.spec.taints
         ):
             return ()
+        # The node's volumes may be ready to detach now.
         attachments = self._attachments.by_index(ATTACHMENTS_BY_NODE, old.metadata.name)
         return [name for attachment in attachments for name in attachment_volume_key(attachment)]
 
@@ -219,9 +217,7 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the VolumeAttachments whose volume is neither needed by a pod nor mounted on the node. Also
-        records when each pending attach or unmount began, to detect timeouts.
-        """
+        """Returns the VolumeAttachments whose volume is neither needed by a pod nor mounted on the node."""
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
         source = None if volume is None else volume.spec.csi
@@ -240,6 +236,7 @@ class AttachDetachController:
             ):
                 unused.append(attachment)
         if waits:
+            # Remember when each wait began, to detect timeouts.
             self._since[key] = waits
         self._mounted.prune_deleted_nodes(
             lambda name: not any(self._attachments.by_index(ATTACHMENTS_BY_NODE, name))
@@ -256,8 +253,9 @@ class AttachDetachController:
     def _warn_if_attacher_timed_out(
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
-        """Records a warning Event on the pods if the external-attacher has not responded within the timeout.
-        Returns the time from which to measure the next timeout: now after a warning, otherwise ``since``.
+        """Records a warning Event on the pods if the external-attacher has timed out.
+
+        Returns the new value for ``since``. A warning restarts the timeout.
         """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since

@@ -62,11 +62,10 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Replaces the conditions of type `kind` in `new` with those in `old`. If their number differs, returns
-    `new` unchanged, so that validation rejects it.
-    """
+    """Returns ``new`` with its conditions of type ``kind`` replaced by those from ``old``."""
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
+        # A condition was added or removed. Leave that for validation to reject.
         return new
     return tuple(stored.pop(0) if each.type == kind else each for each in new)
 

@@ -56,11 +56,8 @@ def _validate_selector(selector: AnySelector, field: Field) -> None:
 
 
 def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
-    """Returns an access review's field selector and label selector as strings, and a message about any
-    ignored parts.
-
-    Ignoring a part is safe: a broader selector needs more permissions, not fewer.
-    """
+    """Returns an access review's (field selector, label selector, message about ignored terms)."""
+    # Ignoring a term is safe: the selector then matches more objects, and so needs more permissions.
     of_fields, first = _selector_to_string(
         "fieldSelector", asked.field_selector, fields.parse_field_selector, _format_field_requirements
     )

@@ -39,12 +39,7 @@ class InvalidAddressError(AllocationError):
 
 
 class IPAllocator:
-    """Allocates cluster IPs.
-
-    - ``default``: the default Service CIDRs, separated by commas. They need not exist as a ServiceCIDR
-      object.
-    - ``prepare``: a callback that waits until every existing Service has its IPAddress objects.
-    """
+    """Allocates the cluster IPs of Services."""
 
     uses_ip_address_objects = True
 
@@ -52,11 +47,13 @@ class IPAllocator:
         self, default: str, addresses: Store, ranges: Storage, prepare: Callable[[], Awaitable[None]] | None
     ) -> None:
         self._default = {ip_family(cidr): cidr for cidr in default.split(",")}
+        """The default Service CIDR of each IP family. It needs no ServiceCIDR object."""
         self.families = tuple(self._default)
         """The cluster's IP families, the primary one first."""
         self._addresses = addresses
         self.ranges = ranges
         self._prepare = prepare
+        """Waits until every existing Service has its IPAddress objects."""
 
     async def allocate(self, ctx: Context, service: Service, ip: str) -> None:
         """Allocate this IP to a Service. Raises AllocationError, ApiError."""

@@ -24,10 +24,9 @@ class NumberRange(NamedTuple):
     static: int
 
     def iter_candidates(self, rng: SeededRandom) -> Iterator[int]:
-        """Yields all numbers in allocation order. The static part of the range, which is set aside for
-        explicit requests, comes last. Each part starts at a random offset.
-        """
+        """Yields every number in the range, in the order in which to try allocating them."""
         dynamic = self.first + self.static
+        # The lowest `static` numbers come last, to keep them free for users who ask for a specific number.
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
             if size > 0:
                 start = rng.randrange(size)
