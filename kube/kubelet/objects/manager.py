@@ -22,8 +22,8 @@ ROOT_CA_CACHE_SECONDS: Final = 60.0
 """How long the root CA ConfigMap is assumed to exist after a successful read. Nearly every pod mounts it."""
 MAX_NAMESPACES: Final = 4096
 
-Key = tuple[type, str, str]
-"""An object's (kind, namespace, name)."""
+Key = tuple[type, str, str, str]
+"""An object's (kind, namespace, name, resource version). The version is "" if the object was missing."""
 
 
 class ReferencedObjectReader:
@@ -60,8 +60,6 @@ class ReferencedObjectReader:
 class _PodsWaitingForObject(NamedTuple):
     """The pods that are waiting for one object to change."""
 
-    seen: str
-    """The object's last known resource version, or "" if it was missing."""
     watch: ObjectWatch[Any]
     pods: dict[str, bool]
     """Maps each pod's UID to True if deleting the object also notifies the pod."""
@@ -102,7 +100,13 @@ class PodDependencyWatcher:
         """
         if not reference.name:  # an object with an empty name can never exist
             return
-        key = reference.kind, namespace, reference.name
+        # Pods that have read different versions need separate watches, or the older one would miss a change.
+        key = (
+            reference.kind,
+            namespace,
+            reference.name,
+            "" if seen is None else seen.metadata.resource_version,
+        )
         wait = self._waits.get(key)
         if wait is None:
             watch = ObjectWatch(
@@ -114,9 +118,7 @@ class PodDependencyWatcher:
                 chance=self._rng,
                 namespace=namespace,
             )
-            wait = self._waits[key] = _PodsWaitingForObject(
-                "" if seen is None else seen.metadata.resource_version, watch, {}
-            )
+            wait = self._waits[key] = _PodsWaitingForObject(watch, {})
             watch.start()
         wait.pods[uid] = deletion or wait.pods.get(uid, False)
 
@@ -124,7 +126,7 @@ class PodDependencyWatcher:
         wait = self._waits.get(key)
         if wait is None:
             return
-        if any(wait.pods.values()) if found is None else found.metadata.resource_version != wait.seen:
+        if any(wait.pods.values()) if found is None else found.metadata.resource_version != key[-1]:
             self._stop_watch(key)
             for uid in wait.pods:
                 self._on_change(uid)
