@@ -32,8 +32,8 @@ from kube.client.typed import TypedClient
 
 T = TypeVar("T")
 
-# Seats alone can't limit CPU load: a GET never yields to the event loop, so GETs never overlap. Requests over
-# this second limit are queued too.
+# Seats alone can't limit CPU load: a GET finishes without yielding, so one seat can serve any number of GETs.
+# Requests over this second limit are queued too.
 WORK_LIMIT_PER_ITERATION: Final = 64
 """The maximum work per priority level in one event loop iteration: requests started plus response chunks sent."""
 WAIT_SECONDS: Final = 15.0

@@ -36,7 +36,7 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
-    """Returns the data as a self-contained gzip member, so that a stream needs no compressor between writes."""
+    """Returns the data as a self-contained gzip member, so that idle streams need no compressor."""
     packer = zlib.compressobj(
         # Level 0 does not compress. Small data is not worth it, and huge data would block the event loop.
         _LEVEL if GZIP_THRESHOLD_BYTES < len(data) <= 2 * _CHUNK_BYTES else 0,

@@ -75,7 +75,7 @@ def _string_attribute_path(value: Any, path: str) -> str | None:
 
 
 _CHARS_PER_FILTER: Final = 1024
-"""Matching an object costs one extra unit of work for every this many characters in the selector."""
+"""Matching an object costs one extra unit of work per this many selector characters."""
 _COST_PER_CHAR: Final = 7
 """The estimated CPU cost of parsing one selector character, charged to the event loop's work budget."""
 

@@ -110,7 +110,7 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    # Without our directory, the kubeconfig entries may belong to the real kind tool.
+    # If the directory is missing, keep the kubeconfig entries: they may belong to the real kind tool.
     if cluster.directory.exists():
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_kubeconfig_entries(each, cluster.name)

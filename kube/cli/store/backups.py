@@ -152,7 +152,7 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class BackupSource(NamedTuple):
-    """A backup file that has not been read yet. A command can validate its other arguments before ``read``."""
+    """A backup file that is not read yet, so that a command can validate its other arguments first."""
 
     file: Path
     skip_hash_check: bool

@@ -70,7 +70,7 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
 
 
 def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
-    """Forwards the child process's output until it reports its cluster name. Exits if the child exits first."""
+    """Forwards the child's output until it reports its cluster name. Exits if the child exits first."""
     assert process.stdout is not None
     with process.stdout:
         for line in process.stdout:

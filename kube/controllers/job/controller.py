@@ -146,7 +146,7 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_invalid_status_error(error):
-                # The Job's status can't be saved, so its pods will never be counted and lose their finalizer.
+                # The Job's status can't be saved, so its pods would keep their finalizer forever.
                 # Release the terminating pods now, or they would block namespace deletion.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_pods(
