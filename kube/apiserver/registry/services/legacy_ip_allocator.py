@@ -62,10 +62,11 @@ class LegacyIPAllocator(IPAllocator):
         return ranges_by_family(self._default.values())
 
     async def _wait_until_ready(self) -> None:
-        if not self._tracker.is_watching:
+        before = self._tracker
+        if not before.is_watching:
             tracker = _ClusterIPTracker(is_watching=True)
             watch = await self._services.watch(WatchOptions(), tracker)
-            if self._tracker.is_watching:  # a concurrent request already started the watch
+            if self._tracker is not before:  # a concurrent request already started the watch
                 watch.cancel()
             else:
                 self._tracker = tracker
