@@ -42,8 +42,8 @@ class EventLoopWorkBudget:
 _LOADED: Final[set[str]] = set()
 
 ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
-"""The budget that limits how long the current task may compute on the event loop. It is None in worker
-threads and before the task first calls ``offload``.
+"""The budget that limits how long the current task may compute on the event loop. A task gets its
+budget when it first calls ``offload``. Worker threads have no budget.
 """
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)

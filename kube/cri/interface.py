@@ -96,7 +96,7 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
     labels: Mapping[str, str] = EMPTY_MAP
     annotations: Mapping[str, str] = EMPTY_MAP
     container_names: tuple[str, ...] = ()
-    """Lets the simulated runtime validate ``annotations``. Empty if there are none. Not part of CRI."""
+    """The simulated runtime needs these names to validate ``annotations``. CRI has no such field."""
     log_directory: str = ""
     """If empty, the runtime stores container logs itself."""
     dns_config: DNSConfig | None = None

@@ -20,7 +20,7 @@ class NodeDirectoryRoot:
         self.kept = None if kept is None else kept.absolute()
         """The path of a directory that survives cluster restarts, if any."""
         self._temporary: Path | None = None
-        """The directory used if ``kept`` is None. It is deleted when the cluster stops."""
+        """The temporary directory of a cluster without ``kept``. It is deleted when the cluster stops."""
 
     def ensure_node_dir(self, node: str) -> Path:
         """Returns a node's directory, creating it if needed. Raises OSError."""

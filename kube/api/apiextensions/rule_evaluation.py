@@ -84,7 +84,7 @@ class _ValueWithOldValue:
     old: JsonTree
     around: _ValueWithOldValue | None
     schema: JSONSchemaProps | None
-    """The value's schema. If it is None, ``is_unchanged`` treats the value as changed."""
+    """A value without a schema always counts as changed."""
 
     def is_unchanged(self) -> bool:
         """Returns whether the update leaves this value unchanged."""

@@ -15,7 +15,7 @@ class ConvertingWatch:
     __slots__ = ("_convert", "_ended", "_handle", "_sink", "deliver", "is_over")
 
     def __init__(self, sink: EventSink, convert: Callable[[StoredEvent], StoredEvent] | None) -> None:
-        """``convert`` converts an event to the requested API version. It is None if no conversion is needed."""
+        """Pass ``convert`` if events must be converted to the requested API version."""
         self._sink = sink
         self._convert = convert
         self._handle: WatchHandle | None = None

@@ -32,7 +32,7 @@ class ServerProtocol(asyncio.Protocol):
         came: Callable[["ServerProtocol"], None],
         gone: Callable[["ServerProtocol"], None],
     ) -> None:
-        """If ``dispatcher`` is None, the connection serves only HTTP/1 pages and no gRPC."""
+        """Without a ``dispatcher``, the connection serves only HTTP/1 pages and no gRPC."""
         self._loop = asyncio.get_running_loop()
         self._dispatcher = dispatcher
         self._pages = pages

@@ -202,7 +202,7 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        # If stopping the pod has failed, ``_kill`` is None and a retry is already scheduled.
+        # A failed attempt to stop the pod clears ``_kill`` and schedules its own retry.
         if self._kill is not None:
             self._schedule_sync(due - self._node.clock.now())
 
