@@ -59,8 +59,16 @@ class RestartableProgram(Protocol):
     def has_running_process(self) -> bool:
         """Returns whether the program is known to be running on or waiting for a CPU."""
 
-    def read_output_tail(self) -> str:
-        """Returns the tail of the program's output."""
+    def output_size(self) -> int:
+        """Returns the offset at which the program's next output will begin."""
+
+    def read_output(self, offset: int = 0) -> str:
+        """Returns the program's output from ``offset`` on. The beginning of a long output is left out."""
+
+
+def read_output_tail(program: RestartableProgram) -> str:
+    """Returns the end of the program's output, for reports."""
+    return shorten_go_stack_traces(program.read_output())[-_TAIL_BYTES:]
 
 
 class SubprocessProgram:
@@ -133,12 +141,13 @@ class SubprocessProgram:
             else [process.pid, *descendants(process.pid)]
         )
 
-    def read_output_tail(self) -> str:
+    def output_size(self) -> int:
+        return self._output.stat().st_size
+
+    def read_output(self, offset: int = 0) -> str:
         with self._output.open("rb") as output:
-            output.seek(max(output.seek(0, os.SEEK_END) - _MAX_LOG_READ_BYTES, 0))
-            return shorten_go_stack_traces(output.read(_MAX_LOG_READ_BYTES).decode(errors="replace"))[
-                -_TAIL_BYTES:
-            ]
+            output.seek(max(output.seek(0, os.SEEK_END) - _MAX_LOG_READ_BYTES, offset))
+            return output.read(_MAX_LOG_READ_BYTES).decode(errors="replace")
 
 
 def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
@@ -249,5 +258,8 @@ class FunctionProgram:
     def has_running_process(self) -> bool:
         return False  # the function runs on the caller's thread, so it can't be running now
 
-    def read_output_tail(self) -> str:
-        return self._log
+    def output_size(self) -> int:
+        return len(self._log)
+
+    def read_output(self, offset: int = 0) -> str:
+        return self._log[offset:]

@@ -17,6 +17,7 @@ from kube.apimachinery.config_files import suggest_name
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
 from kube.shake import manifests
+from kube.shake.core.backoff import describe_failing_reconciles
 from kube.shake.core.judge import (
     Difference,
     find_differences,
@@ -137,6 +138,7 @@ class FaultTrialRunner:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
+            self.result.notes += describe_failing_reconciles(self._baseline_runs)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
@@ -467,10 +469,9 @@ class FaultTrialRunner:
             # runs.
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
-                errors = [oracles.find_causal_connection_error(each, repeated) for each in (first, second)]
-                if all(errors):
-                    why = f"{repeated[0].what}, but the operator can't reach a simulated pod"
-                    return "not confirmed", f"{why}: {errors[1]}"
+                obstacles = [oracles.find_obstacle(each, repeated) for each in (first, second)]
+                if all(obstacles):
+                    return "not confirmed", f"{repeated[0].what}, but {obstacles[1]}"
                 return self._record_finding(fault, second.changed, repeated)
             if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
                 [second], [first]

@@ -27,6 +27,7 @@ from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
+from kube.shake.core.backoff import find_failing_reconciles
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.masks import (
     LEADER_ELECTION_ANNOTATION,
@@ -38,6 +39,7 @@ from kube.shake.core.masks import (
 )
 from kube.shake.core.pace import OperatorTimingMeter
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
+from kube.shake.programs import RestartableProgram
 from kube.why.secrets import collect_strings_to_redact
 
 T = TypeVar("T")
@@ -53,9 +55,7 @@ _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class RequestInterceptor:
-    """Records requests and injects faults; implements ``FaultInjector``. The ``kill`` callback kills the
-    operator under test immediately, and ``user`` is that operator's username.
-    """
+    """Records requests and injects faults; implements ``FaultInjector``. ``user`` is the operator's username."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class RequestInterceptor:
         injection: FaultInjectionState,
         meter: OperatorTimingMeter,
         masks: VolatileFieldMasks,
-        kill: Callable[[], None],
+        operator: RestartableProgram,
         *,
         user: str = OPERATOR.username,
     ) -> None:
@@ -92,11 +92,14 @@ class RequestInterceptor:
         self._injection = injection
         self._meter = meter
         self._masks = masks
-        self._kill = kill
+        self._operator = operator
         self._fields: dict[tuple[str, str, str], Fields] = {}
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
+        self._test_objects: dict[ObjectRef, Resource] = {}
+        self._log_offset = 0
+        """The size of the operator's log at its last write that changed something."""
 
     def list_operator_watches(self) -> list[InterceptedWatch]:
         """Returns the operator's open watches."""
@@ -112,6 +115,19 @@ class RequestInterceptor:
     @property
     def rbac_denials(self) -> frozenset[str]:
         return frozenset(self._forbidden - self._authorized)
+
+    def find_reconcile_errors(self) -> dict[ObjectRef, str]:
+        """Returns the latest error for each of the test's objects that the operator keeps failing to reconcile."""
+        read = self._operator.read_output
+        return find_failing_reconciles(self._test_objects, read(), read(self._log_offset))
+
+    async def trigger_pending_retries(self) -> None:
+        """Sends the operator a watch event for each object that is in back-off, so that it retries now."""
+        for ref in self.find_reconcile_errors():
+            # The retry must not be measured as the operator's polling period.
+            self._meter.record_change(by_operator=False)
+            with suppress(ApiError):  # a webhook may reject the write, and then the back-off stands
+                await bump_resource_version(self._cluster, self._test_objects[ref], ref.namespace, ref.name)
 
     def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(
@@ -229,6 +245,8 @@ class RequestInterceptor:
         )
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
+        if by == "test":
+            self._test_objects[write.ref] = request.resource
         # before sending, as the client may log a Secret even if the write fails
         self.record_secret_values(request.body)
         first_action = self._injection.action_for_write(write)
@@ -260,7 +278,7 @@ class RequestInterceptor:
 
     def _kill_operator(self) -> None:
         self._injection.mark_killed()
-        self._kill()
+        self._operator.kill()
 
     async def _inject_before_write(self, action: str | None, call: InterceptedCall, by: Writer) -> None:
         request = call.request
@@ -344,6 +362,8 @@ class RequestInterceptor:
         self._injection.record_write(write, self._meter.elapsed)
         if write.changed:
             self._meter.record_change(by_operator=write.by == "operator")
+            if write.by == "operator":
+                self._log_offset = self._operator.output_size()
         self.changes += write.changed
         self._needs_checkpoint |= write.by == "test" and write.changed and not write.is_deletion
 

@@ -39,7 +39,7 @@ from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
-from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
+from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram, read_output_tail
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
 from kube.store.kv import prefix_end
@@ -184,7 +184,7 @@ class FaultInjectionTrial:
         self._injection = FaultInjectionState(fault, names)
         self._meter = OperatorTimingMeter(settings.quiet, pace if learned else None)
         user = settings.deployed.user if settings.deployed else OPERATOR.username
-        self._tap = RequestInterceptor(cluster, self._injection, self._meter, masks, operator.kill, user=user)
+        self._tap = RequestInterceptor(cluster, self._injection, self._meter, masks, operator, user=user)
         if settings.deployed:
             cluster.loopback.interceptor.listeners.append(self._tap.record_response)
         patience = settings.baseline_quiet_seconds if fault is None else settings.patience
@@ -258,6 +258,8 @@ class FaultInjectionTrial:
                 await self._restart_operator()
             case TrialCommand.CATCH_UP:
                 self._tap.flush_held_events()
+            case TrialCommand.RETRY:
+                await self._tap.trigger_pending_retries()
             case TrialCommand.COMPARE:
                 await self._compare_with_baseline()
             case TrialCommand.CHECKPOINT:
@@ -298,7 +300,9 @@ class FaultInjectionTrial:
             # Wait at least twice the operator's longest pause so far, in case it backs off exponentially.
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
-            self._machine.record_baseline_comparison(is_usual=False, timers=timers, period=period)
+            self._machine.record_baseline_comparison(
+                is_usual=False, timers=timers, period=period, is_backing_off=bool(run.reconcile_errors)
+            )
 
     async def _compare_state_at_checkpoint(self) -> RecordedRun | None:
         run = await self._capture_recorded_run()
@@ -322,7 +326,7 @@ class FaultInjectionTrial:
             )
             return "; ".join(each for each, _ in counts.most_common(2))
         if error.failure == TEST_FAILS and not callable(self._settings.test):
-            return "; ".join([error.detail, *self.test.read_output_tail().strip().splitlines()[-1:]])
+            return "; ".join([error.detail, *read_output_tail(self.test).strip().splitlines()[-1:]])
         return error.detail
 
     def _watched_kinds(self) -> frozenset[str]:
@@ -375,7 +379,10 @@ class FaultInjectionTrial:
             fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
-            log=self._redact_secrets(self._operator.read_output_tail()),
+            reconcile_errors={
+                ref: self._redact_secrets(error) for ref, error in tap.find_reconcile_errors().items()
+            },
+            log=self._redact_secrets(read_output_tail(self._operator)),
         )
 
     def _redact_secrets(self, text: str) -> str:
@@ -388,7 +395,7 @@ class FaultInjectionTrial:
             f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == NEVER_SETTLES_MESSAGE)}"
             + format_section(
                 "The test's output",
-                self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],
+                self._redact_secrets(read_output_tail(self.test)).splitlines()[-LOG_LINES:],
             )
             + format_section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

@@ -239,7 +239,7 @@ def test_a_change_that_needs_a_simulated_pod_to_respond_is_not_a_finding(
     monkeypatch: pytest.MonkeyPatch, change: str, host: str, verdict: str
 ) -> None:
     operator = ShopsWithServers(host)
-    monkeypatch.setattr(FunctionProgram, "read_output_tail", lambda _: operator.log)
+    monkeypatch.setattr(FunctionProgram, "read_output", lambda *_: operator.log)
     (outcome,) = shaken(operator, only=f"change:* set spec.{change} *").outcomes
     assert (outcome.verdict, host in outcome.reason) == (verdict, verdict == "not confirmed")
 

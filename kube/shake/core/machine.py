@@ -7,6 +7,7 @@ commands.
 """
 
 from enum import Enum, auto
+from math import inf
 from typing import Final
 
 from msgspec import Struct
@@ -81,6 +82,8 @@ class TrialCommand(Enum):
     """Start the operator again."""
     CATCH_UP = auto()
     """Deliver the watch events that were withheld from the operator."""
+    RETRY = auto()
+    """Make the operator retry its failed reconciles now, because their back-off may last for many minutes."""
     COMPARE = auto()
     """Compare the cluster state with that of the fault-free runs, and pass the result to
     ``record_baseline_comparison``.
@@ -164,6 +167,12 @@ class TrialStateMachine:
         """
         self._is_rewound = False
         """Whether the operator has already been served outdated state (the ``stale`` fault) in this settling phase."""
+        self._is_backing_off = False
+        self._retried_at = -inf
+        self._may_retry = True
+        """Allows one RETRY for each settling phase and each restart. An operator that changes something at every
+        retry would never settle otherwise.
+        """
 
     def tick(self, changes: int, *, is_busy: bool) -> None:
         """Advances the run's clock by one tick. ``changes`` is the number of writes so far that changed an
@@ -180,13 +189,17 @@ class TrialStateMachine:
             if changes > _MAX_CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
                 raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
-    def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
+    def record_baseline_comparison(
+        self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0, is_backing_off: bool = False
+    ) -> None:
         """Records the result of a COMPARE command.
 
         - ``is_usual``: whether the cluster state matches the fault-free runs.
         - ``timers``: for how many seconds pending timers may still change the state.
         - ``period``: the operator's measured polling period.
+        - ``is_backing_off``: whether the operator keeps failing to reconcile an object.
         """
+        self._is_backing_off = is_backing_off
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
         # If the measured polling period has grown a lot, wait for a few more polls. The measurement may have
@@ -224,8 +237,7 @@ class TrialStateMachine:
             case TrialPhase.DOUBTING if self._has_been_quiet_for(
                 self._timers + self._recovery_timeout + self._period, seen
             ):
-                self._checked_period = self._period
-                return self._finish_settling_phase()
+                return self._finish_doubting_phase()
             case TrialPhase.SETTLED:
                 return self._finish_settling_phase()
         return None
@@ -247,7 +259,18 @@ class TrialStateMachine:
         self.has_passed = not seen.is_at_checkpoint
         return TrialCommand.STOP_TEST if self.has_passed else None
 
+    def _finish_doubting_phase(self) -> TrialCommand | None:
+        if self._is_backing_off and self._may_retry:
+            self._may_retry, self._retried_at = False, self._now
+            self._deadline = max(self._deadline, self._now + self._timeout)
+            return TrialCommand.RETRY
+        if self._now < self._retried_at + self._limits.quiet + self._period:
+            return None
+        self._checked_period = self._period
+        return self._finish_settling_phase()
+
     def _finish_settling_phase(self) -> TrialCommand:
+        self._may_retry = True
         if self._injection.old_revision and not self._is_rewound:
             self._is_rewound = True
             self._injection.start_stale_reads()
@@ -295,7 +318,7 @@ class TrialStateMachine:
     # -- fault handling
 
     def _restart_operator(self) -> TrialCommand:
-        self._ready_at = self._now + self._limits.pace.start
+        self._ready_at, self._may_retry = self._now + self._limits.pace.start, True
         self._reset_quiet_timer()
         return TrialCommand.RESTART
 

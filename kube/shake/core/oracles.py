@@ -16,7 +16,7 @@ from kube.shake.core.installation import Json
 from kube.shake.core.judge import Difference, find_cluster_state_differences, find_new_rbac_denials
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
-from kube.shake.core.records import ObjectRef, RecordedRun
+from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
 
 HISTORY_PATTERNS: Final = (
     "ControllerRevision",
@@ -33,7 +33,7 @@ _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
     re.IGNORECASE,
 )
-_WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
+_WORKLOAD_DIFFERENCE_PATTERN: Final = re.compile(r": ((?:StatefulSet|Deployment|DaemonSet) \S+) ")
 _CONDITION_DIFFERENCE_PATTERN: Final = re.compile(r" differs in status\.conditions\[")
 
 
@@ -83,27 +83,42 @@ class UpdateVersusCreateComparer:
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
-    def find_causal_connection_error(
-        self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
-    ) -> str:
-        """Returns a connection error from the operator's log that may explain ``found``, or ""."""
-        changed, fresh = experiment.changed, experiment.fresh
-        # A failed connection to a simulated pod never explains a crash or an RBAC denial.
+    def find_obstacle(self, experiment: SpecChangeTestRuns, found: Sequence[Difference]) -> str:
+        """Describes an error in the operator's log that may explain ``found`` without a bug, or returns ""."""
+        changed, fresh, sample = experiment.changed, experiment.fresh, experiment.sample
+        # Such an error never explains a crash or an RBAC denial.
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
         # Step 0 changes the spec, and step 1 reverts it. Ignore errors logged after the first difference.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         errors = find_failed_connections(after, self._masks)
-        written = {each.ref.kind for each in after.writes[len(before.writes) :] if each.by == "operator"}
-        # Any error counts if, say, a StatefulSet differs and the operator tried to write no StatefulSet.
-        if not any(f": {kind} " in each.what for each in found for kind in _WORKLOADS - written):
+        is_rollout_missing = self._is_rollout_missing(found, after.writes[len(before.writes) :])
+        if not is_rollout_missing:
             # Many operators log such errors all the time and still work. So drop the errors that also occur
             # before the spec change, or with a newly created resource.
             for run in filter(None, (changed.checkpoints[0], fresh)):
                 for key in find_failed_connections(run, self._masks):
                     errors.pop(key, None)
-        return next(iter(errors.values()), "")
+        if errors:
+            return f"the operator can't reach a simulated pod: {next(iter(errors.values()))}"
+        # An error that begins with the change is no excuse: the operator must recover from a bad change.
+        unchanged = (each for run in (changed, *self._learned) for each in run.checkpoints[:1])
+        error = after.reconcile_errors.get(sample)
+        if is_rollout_missing and error and any(sample in each.reconcile_errors for each in unchanged):
+            return f"its reconcile fails even without the change: {error}"
+        return ""
+
+    def _is_rollout_missing(self, found: Sequence[Difference], writes: Sequence[RecordedWrite]) -> bool:
+        """Returns whether a workload differs whose spec the operator has not tried to write."""
+        updated = {
+            str(self._names.normalize(each.ref))
+            for each in writes
+            if each.by == "operator"
+            and (not each.fields or any(one.startswith("spec.") for one in each.fields))
+        }
+        differing = (_WORKLOAD_DIFFERENCE_PATTERN.search(each.what) for each in found)
+        return any(each and each[1] not in updated for each in differing)
 
     def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeTestRuns, every: Sequence[SpecChangeTestRuns]

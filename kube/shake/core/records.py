@@ -104,5 +104,7 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     failure: str = ""
     """Why the run failed, such as ``the test fails``. Empty if the test passed and the cluster settled."""
     failure_detail: str = ""
+    reconcile_errors: dict[ObjectRef, str] = {}
+    """The latest error for each of the test's objects that the operator keeps failing to reconcile."""
     log: str = ""
     """The tail of the operator's output."""

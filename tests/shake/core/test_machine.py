@@ -59,6 +59,26 @@ def test_a_change_ends_the_doubt() -> None:
     assert (wait(machine, changes=1), machine.phase) == ((TrialCommand.COMPARE, 1), TrialPhase.SETTLING)
 
 
+def test_an_operator_in_back_off_retries_once_before_each_checkpoint() -> None:
+    machine, _ = in_test(limits=replace(LIMITS, patience=100))
+    for changes in (1, 2):
+        wait(machine, is_at_checkpoint=True)
+        machine.record_baseline_comparison(is_usual=False, is_backing_off=True)
+        assert wait(machine) == (TrialCommand.RETRY, 99)
+        # The timeout of 60 s starts again, so the retry's write is not taken for an endless loop.
+        assert wait(machine, changes=changes) == (TrialCommand.COMPARE, 1)
+        machine.record_baseline_comparison(is_usual=False, is_backing_off=True)
+        assert wait(machine) == (TrialCommand.CHECKPOINT, 99)
+
+
+def test_a_retry_that_changes_nothing_costs_one_quiet_period() -> None:
+    machine, _ = in_test()
+    wait(machine, is_at_checkpoint=True)
+    machine.record_baseline_comparison(is_usual=False, is_backing_off=True)
+    assert wait(machine)[0] is TrialCommand.RETRY
+    assert wait(machine) == (TrialCommand.CHECKPOINT, 1)
+
+
 def test_time_almost_stands_still_while_a_program_is_busy() -> None:
     machine, _ = in_test()
     assert wait(machine, is_at_checkpoint=True, is_busy=True) == (TrialCommand.COMPARE, 10)
