@@ -97,7 +97,7 @@ class RequestInterceptor:
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
-        self._test_objects: dict[ObjectRef, Resource] = {}
+        self._test_objects: set[ObjectRef] = set()
         self._log_offset = 0
         """The size of the operator's log at its last write that changed something."""
 
@@ -120,14 +120,6 @@ class RequestInterceptor:
         """Returns the latest error for each of the test's objects that the operator keeps failing to reconcile."""
         read = self._operator.read_output
         return find_failing_reconciles(self._test_objects, read(), read(self._log_offset))
-
-    async def trigger_pending_retries(self) -> None:
-        """Sends the operator a watch event for each object that is in back-off, so that it retries now."""
-        for ref in self.find_reconcile_errors():
-            # The retry must not be measured as the operator's polling period.
-            self._meter.record_change(by_operator=False)
-            with suppress(ApiError):  # a webhook may reject the write, and then the back-off stands
-                await bump_resource_version(self._cluster, self._test_objects[ref], ref.namespace, ref.name)
 
     def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(
@@ -246,7 +238,7 @@ class RequestInterceptor:
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
         if by == "test":
-            self._test_objects[write.ref] = request.resource
+            self._test_objects.add(write.ref)
         # before sending, as the client may log a Secret even if the write fails
         self.record_secret_values(request.body)
         first_action = self._injection.action_for_write(write)

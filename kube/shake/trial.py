@@ -42,16 +42,22 @@ from kube.shake.pod import OperatorPod
 from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram, read_output_tail
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
-from kube.store.kv import prefix_end
+from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 
 
-class _PartialMetadata(msgspec.Struct):
+class _PartialOwnerReference(msgspec.Struct):
+    uid: str = ""
+
+
+class _PartialMetadata(msgspec.Struct, rename="camel"):
     name: str = ""
     namespace: str = ""
+    uid: str = ""
+    owner_references: tuple[_PartialOwnerReference, ...] = ()
 
 
 class _KindAndMetadata(msgspec.Struct):
@@ -259,7 +265,7 @@ class FaultInjectionTrial:
             case TrialCommand.CATCH_UP:
                 self._tap.flush_held_events()
             case TrialCommand.RETRY:
-                await self._tap.trigger_pending_retries()
+                await self._trigger_pending_retries()
             case TrialCommand.COMPARE:
                 await self._compare_with_baseline()
             case TrialCommand.CHECKPOINT:
@@ -346,28 +352,40 @@ class FaultInjectionTrial:
         self._tap.has_called = False
         await self._operator.start()
 
-    async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
-        tap, objects = self._tap, set[tuple[ObjectRef, bytes]]()
-        for stored in (
-            await self.cluster.store.range(_REGISTRY_KEY_PREFIX, prefix_end(_REGISTRY_KEY_PREFIX))
-        ).kvs:
-            value = stored.value
-            with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
-                head = _PARTIAL_OBJECT_DECODER.decode(value)
-                objects.add(
-                    (
-                        tap.build_normalized_object_ref(
-                            head.kind, head.metadata.namespace, head.metadata.name
-                        ),
-                        value,
-                    )
+    async def _trigger_pending_retries(self) -> None:
+        """Sends the operator a watch event for each object in back-off, so that it retries now."""
+        objects, failing = await self._list_stored_objects(), self._tap.find_reconcile_errors()
+        uids = {metadata.uid for ref, metadata, _ in objects if ref in failing}
+        # The retry must not be measured as the operator's polling period.
+        self._meter.record_change(by_operator=False)
+        for _, metadata, stored in objects:
+            # Include the children, because a predicate often drops the events of the object itself.
+            if uids & {metadata.uid, *(each.uid for each in metadata.owner_references)}:
+                # Change only the resourceVersion. The operator might copy or hash even a temporary annotation.
+                await self.cluster.store.optimistic_put(
+                    stored.key, stored.value, stored.mod_revision, stored.lease
                 )
+
+    async def _list_stored_objects(self) -> list[tuple[ObjectRef, _PartialMetadata, KeyValue]]:
+        found = []
+        everything = await self.cluster.store.range(_REGISTRY_KEY_PREFIX, prefix_end(_REGISTRY_KEY_PREFIX))
+        for stored in everything.kvs:
+            with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
+                head = _PARTIAL_OBJECT_DECODER.decode(stored.value)
+                ref = self._tap.build_normalized_object_ref(
+                    head.kind, head.metadata.namespace, head.metadata.name
+                )
+                found.append((ref, head.metadata, stored))
+        return found
+
+    async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
+        tap, objects = self._tap, await self._list_stored_objects()
         return RecordedRun(
             writes=tuple(self._injection.writes),
             times=tuple(self._injection.times),
             reads=tuple(self._injection.reads),
             pace=self._meter.pace,
-            objects=frozenset(objects),
+            objects=frozenset((ref, stored.value) for ref, _, stored in objects),
             checkpoints=tuple(self._checkpoints),
             is_complete=self._machine.has_passed,
             suffixes=frozenset(tap.suffixes),

@@ -11,7 +11,7 @@ from kube import ApiError, Client, Informer, NotFoundError
 from kube.shake.core.report import format_report
 from kube.shake.programs import FunctionProgram
 from tests.shake import test_samples
-from tests.shake.test_shaker import found, put, shaken
+from tests.shake.test_shaker import forever, found, put, shaken
 
 pytestmark = pytest.mark.long
 
@@ -87,6 +87,24 @@ def test_a_retry_that_is_due_in_minutes_counts_as_done(log: Log, forgets: bool) 
         "The reconcile of ConfigMap default/order fails even without faults, so the code after this error was not "
         "tested: the carrier is down"
     )
+
+
+def test_an_operator_that_ignores_updates_of_its_object_retries_at_an_event_of_a_child(log: Log) -> None:
+    seen = []
+
+    async def operator(client: Client) -> None:
+        order = await client.wait_for("cm", "order", lambda _: True, timeout=None)
+        await client.create(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "invoice"}}, owner=order
+        )
+        async with Informer[Any](client, "configmaps", field_selector="metadata.name=invoice") as invoices:
+            invoices.listen(lambda old, new: seen.append(new.metadata.annotations) if old else None)
+            for _ in range(5):
+                log.add_error("order", "the carrier is down")
+            await forever()
+
+    shaken(operator, order_and_pay, budget=1)
+    assert seen == [{}]  # in the first run; the second one matches it without a retry
 
 
 def test_an_operator_that_has_recovered_gets_no_extra_event(log: Log) -> None:
