@@ -24,6 +24,7 @@ from kube.shake.core.judge import (
     find_differences_before_fault,
     find_new_differences_after_fault,
     find_new_rbac_denials,
+    truncate_baselines_to_checkpoint,
 )
 from kube.shake.core.machine import HIDDEN_STATE_TIMEOUT_MESSAGE
 from kube.shake.core.masks import VolatileFieldMasks
@@ -60,6 +61,7 @@ from kube.shake.core.report import (
     format_writes_around_fault,
     record_trial_outcome,
 )
+from kube.shake.core.scheduling import LOST_RACE_REASON, describe_unschedulable_pods, has_other_pods_pending
 from kube.shake.samples import RevertibleSampleEdit, SampleTestGenerator, load_sample_resource_tests
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.trial import (
@@ -138,6 +140,7 @@ class FaultTrialRunner:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
+            self.result.notes += describe_unschedulable_pods(self._baseline_runs)
             self.result.notes += describe_failing_reconciles(self._baseline_runs)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
@@ -515,12 +518,20 @@ class FaultTrialRunner:
         if self._get_matching_finding(found) is not None:
             return self._record_finding(fault, first, found)
         second = await self._run_trial(fault)
-        if second.fault_at is None or not self._reproduced_differences(first, second):
+        is_reproduced = second.fault_at is not None and self._reproduced_differences(first, second)
+        if self._has_other_pods_pending(first) and (
+            not is_reproduced or self._has_other_pods_pending(second)
+        ):
+            return "not confirmed", f"{found[0].what}, but {LOST_RACE_REASON}"
+        if not is_reproduced:
             return "not confirmed", f"only in one of two trials: {found[0].what}"
         await self._record_baseline_run()
         if repeated := self._reproduced_differences(first, second):
             return self._record_finding(fault, second, repeated)
         return "not confirmed", f"in a run without faults too: {found[0].what}"
+
+    def _has_other_pods_pending(self, run: RecordedRun) -> bool:
+        return has_other_pods_pending(truncate_baselines_to_checkpoint(run, self._baseline_runs), run)
 
     def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)

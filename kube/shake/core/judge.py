@@ -73,7 +73,7 @@ def find_new_differences_after_fault(
     return [each for each in find_differences(learned, trial, masks) if each.what not in earlier]
 
 
-def _truncate_baselines_to_checkpoint(
+def truncate_baselines_to_checkpoint(
     trial: RecordedRun, learned: Sequence[RecordedRun]
 ) -> Sequence[RecordedRun]:
     """Returns the baseline runs, truncated to the checkpoint at which the trial stopped."""
@@ -89,7 +89,7 @@ def find_cluster_state_differences(
     """Returns the differences in cluster state, which the operator may still fix. Missing and extra objects
     are listed before field differences.
     """
-    learned = _truncate_baselines_to_checkpoint(trial, learned)
+    learned = truncate_baselines_to_checkpoint(trial, learned)
     names, untouched = (
         GeneratedNameNormalizer(learned),
         trial.objects.intersection(*(run.objects for run in learned)),
@@ -184,7 +184,7 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     generated names and objects that no baseline run has, because an operator with a stale cache may
     legitimately create and delete an extra object.
     """
-    learned = _truncate_baselines_to_checkpoint(trial, learned)
+    learned = truncate_baselines_to_checkpoint(trial, learned)
     names = GeneratedNameNormalizer(learned)
 
     def count_creations_per_object(run: RecordedRun) -> Counter[ObjectRef]:
@@ -206,8 +206,15 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
         between runs, because the operator races with the garbage collector to clean up.
         """
         last = max((at for at, write in enumerate(run.writes) if write.by == "test"), default=0)
-        own = (write for write in run.writes[:last] if write.by == "operator" and write.changed)
-        return Counter(names.normalize(write.ref) for write in own if write.is_deletion)
+        counts, deleted = Counter[ObjectRef](), set[ObjectRef]()
+        for write in run.writes[:last]:
+            if write.created:
+                deleted.discard(write.ref)
+            # An operator may repeat a deletion while the object is terminating.
+            elif write.by == "operator" and write.changed and write.is_deletion and write.ref not in deleted:
+                deleted.add(write.ref)
+                counts[names.normalize(write.ref)] += 1
+        return counts
 
     usual_creations, usual_deletions = Counter[ObjectRef](), Counter[ObjectRef]()
     for run in learned:
@@ -228,7 +235,7 @@ def _find_skipped_cleanup(learned: Sequence[RecordedRun], trial: RecordedRun) ->
     """Yields a difference for each object that a finalizer failed to delete. If the test creates the owner
     again, the state can't show this: the old object takes the place of a new one, as a PVC with old data does.
     """
-    learned = _truncate_baselines_to_checkpoint(trial, learned)
+    learned = truncate_baselines_to_checkpoint(trial, learned)
     cleaned_up = set.intersection(*(_deleted_by_finalizers(run) for run in learned))
     recreated = cleaned_up.intersection(*({ref for ref, _ in run.objects} for run in (*learned, trial)))
     deleted = {write.ref for write in trial.writes if write.is_deletion and write.changed}

@@ -17,6 +17,7 @@ from kube.shake.core.judge import Difference, find_cluster_state_differences, fi
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
+from kube.shake.core.scheduling import LOST_RACE_REASON, has_other_pods_pending
 
 HISTORY_PATTERNS: Final = (
     "ControllerRevision",
@@ -84,14 +85,17 @@ class UpdateVersusCreateComparer:
         ]
 
     def find_obstacle(self, experiment: SpecChangeTestRuns, found: Sequence[Difference]) -> str:
-        """Describes an error in the operator's log that may explain ``found`` without a bug, or returns ""."""
+        """Describes what may explain ``found`` without a bug in the operator, or returns ""."""
         changed, fresh, sample = experiment.changed, experiment.fresh, experiment.sample
-        # Such an error never explains a crash or an RBAC denial.
+        # Nothing excuses a crash or an RBAC denial.
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
         # Step 0 changes the spec, and step 1 reverts it. Ignore errors logged after the first difference.
         step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
+        expected = fresh if step == 0 else changed.checkpoints[0]
+        if expected is not None and has_other_pods_pending([expected], after):
+            return LOST_RACE_REASON
         errors = find_failed_connections(after, self._masks)
         is_rollout_missing = self._is_rollout_missing(found, after.writes[len(before.writes) :])
         if not is_rollout_missing:

@@ -155,6 +155,17 @@ def test_deletions_count_even_if_the_end_is_the_same() -> None:
     assert judged(kept, kept, run(thing(), writes=(create, *surplus, step))) == []
 
 
+def test_a_deletion_counts_once_for_each_creation() -> None:
+    create = RecordedWrite(by="operator", verb="create", ref=thing()[0], created=True)
+    delete = RecordedWrite(by="operator", verb="delete", ref=thing()[0])
+    step = RecordedWrite(by="test", verb="patch", ref=thing("b")[0])
+    usual = run(writes=(create, delete, step))
+    assert judged(usual, run(writes=(create, delete, delete, step))) == []
+    assert judged(usual, run(writes=(create, delete, create, delete, step))) == [
+        f"{A} was deleted by the operator: without faults it is left alone"
+    ]
+
+
 @pytest.mark.parametrize("has_finalizer", [True, False])
 def test_what_a_finalizer_deletes_must_not_be_reused_by_the_next_owner(has_finalizer: bool) -> None:
     ref, owner = thing()[0], thing("owner")[0]
