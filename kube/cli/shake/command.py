@@ -161,13 +161,13 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
         [word for name in _REPLAY_COMMAND_FLAGS for word in _flag_to_args(name, flags[name])],
         flags["operator"],
     )
-    cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
     try:
         flags["image"], flags["operator"] = _parse_operator_command(flags.pop("program"), flags["operator"])
         if replay is not None:
             validate_fault_pattern(replay)
         if flags["test"] is None:
             project.fill_flags_from_project_layout(flags)
+        cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
         settings = build_settings(**flags, cluster=cluster, replay=command)
         process = ShakeCommandRunner(settings, ShakeReportWriter(as_json=output == "json", **files))
     except (ValueError, ShakeSetupError) as error:

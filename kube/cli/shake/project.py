@@ -7,11 +7,14 @@ from typing import Any, Final
 
 import click
 
+from kube.cli.flags.options import is_flag_set
 from kube.shake import manifests
 from kube.shake.core.installation import find_manager_image
 
 _DEPLOY_RECIPE: Final = re.compile(r"^deploy:.*\n((?:\t.*\n?)*)", re.MULTILINE)
 _KUSTOMIZE_DIRECTORY: Final = re.compile(r"(?:build|-k) +(config/[\w./-]+)")
+_NODES: Final = 4
+"""Samples often have three replicas with pod anti-affinity, and a change adds a fourth."""
 
 
 def find_deployed_directory(project: Path) -> Path:
@@ -38,6 +41,9 @@ def fill_flags_from_project_layout(flags: dict[str, Any]) -> None:
             )
         flags["samples"] = (samples,)
         taken += ["--samples", str(samples)]
+        if not is_flag_set("nodes"):
+            flags["nodes"] = _NODES
+            taken += ["--nodes", str(_NODES)]
     if is_project and not flags["setup"]:
         objects = manifests.to_dicts(manifests.read_manifests(default))
         has_crds = any(each["kind"] == "CustomResourceDefinition" for each in objects)

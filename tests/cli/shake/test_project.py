@@ -7,9 +7,11 @@ import shutil
 import sys
 from pathlib import Path, PurePosixPath
 
+import click
 import pytest
+from click.core import ParameterSource
 
-from kube.cli.shake.project import find_deployed_directory
+from kube.cli.shake.project import fill_flags_from_project_layout, find_deployed_directory
 from kube.shake import manifests
 from kube.testing import ShakeSetupError, shake
 from tests.cli.shake.test_command import running
@@ -169,6 +171,25 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_the_setup_is_what_make_deploy_installs(makefile: str, expected: str, tmp_path: Path) -> None:
     write(tmp_path, {"Makefile": makefile, "config/other/kustomization.yaml": ""})
     assert find_deployed_directory(tmp_path) == tmp_path / "config" / expected
+
+
+@pytest.mark.parametrize(
+    ("source", "nodes"), [(ParameterSource.DEFAULT, 4), (ParameterSource.COMMANDLINE, 1)]
+)
+def test_a_project_gets_four_nodes_unless_the_user_chooses(
+    source: ParameterSource,
+    nodes: int,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    write(tmp_path, {"PROJECT": "", "config/default/all.yaml": "", "config/samples/site.yaml": ""})
+    monkeypatch.chdir(tmp_path)
+    flags = {"samples": (), "setup": (Path("config/default"),), "nodes": 1}
+    with click.Context(click.Command("shake")) as context:
+        context.set_parameter_source("nodes", source)
+        fill_flags_from_project_layout(flags)
+    assert (flags["nodes"], "--nodes 4" in capsys.readouterr().err) == (nodes, nodes == 4)
 
 
 @pytest.mark.long
