@@ -224,11 +224,29 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     created = {names.normalize(write.ref) for run in learned for write in run.writes if write.created}
     recreated = (count_creations_per_object(trial) - usual_creations).keys() & lasting
     deleted = (count_early_deletions(trial) - usual_deletions).keys() & (lasting | created)
-    for ref in sorted(recreated | deleted):
+    retried = {names.normalize(ref) for run in learned for ref in _deleted_repeatedly(run)}
+    for ref in sorted((recreated | deleted) - retried):
         # Skip Endpoints: they are deleted along with their Service, although they have no owner reference.
         if not ref.has_generated_name and ref.kind != "Endpoints":
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")
+
+
+def _deleted_repeatedly(run: RecordedRun) -> Iterator[ObjectRef]:
+    """Yields the objects whose replacement the operator deleted too, without a write of the test in between. It
+    may restart a pod until the pod is ready, for example, and the number of attempts varies.
+    """
+    deleted, replaced = set[ObjectRef](), set[ObjectRef]()
+    for write in (each for each in run.writes if each.changed):
+        if write.by == "test":
+            deleted.clear()
+            replaced.clear()
+        elif write.created and not write.is_orphan and write.ref in deleted:
+            replaced.add(write.ref)
+        elif write.by == "operator" and write.is_deletion:
+            deleted.add(write.ref)
+            if write.ref in replaced:
+                yield write.ref
 
 
 def _find_skipped_cleanup(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:

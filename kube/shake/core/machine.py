@@ -43,6 +43,10 @@ _TEST_TIMEOUT_MULTIPLIER: Final = 10
 """The test's total time limit, as a multiple of the ``timeout`` setting. The test is also stopped if no
 object changes for ``timeout`` seconds.
 """
+_EXTRA_SETTLING_PERIODS: Final = 10
+"""The polling periods that are added to the timeout for settling. An operator that polls may take only one step
+in each period.
+"""
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
 """If objects change more often than this in one test run, the run is assumed to be in an endless loop."""
@@ -186,7 +190,8 @@ class TrialStateMachine:
             if self.phase is TrialPhase.DOUBTING:
                 self.phase = TrialPhase.SETTLING
             is_settling = self.phase in (TrialPhase.WARMING_UP, TrialPhase.SETTLING)
-            if changes > _MAX_CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
+            deadline = self._deadline + self._longest_timers + _EXTRA_SETTLING_PERIODS * self._period
+            if changes > _MAX_CHANGES or (is_settling and self._now >= deadline):
                 raise RunFailedError(NEVER_SETTLES_MESSAGE)
 
     def record_baseline_comparison(

@@ -166,6 +166,17 @@ def test_a_deletion_counts_once_for_each_creation() -> None:
     ]
 
 
+@pytest.mark.parametrize("is_prompted", [False, True])
+def test_restarts_are_not_counted_if_the_operator_retries_them_without_faults(is_prompted: bool) -> None:
+    create = RecordedWrite(by="cluster", verb="create", ref=thing()[0], created=True)
+    restart = (RecordedWrite(by="operator", verb="delete", ref=thing()[0]), create)
+    step = RecordedWrite(by="test", verb="patch", ref=thing("b")[0])
+    usual = (create, *restart, *[step] * is_prompted, *restart)
+    assert judged(run(thing(), writes=usual), run(thing(), writes=usual + restart)) == (
+        [f"{A} was deleted and created again: without faults it is left alone"] * is_prompted
+    )
+
+
 @pytest.mark.parametrize("has_finalizer", [True, False])
 def test_what_a_finalizer_deletes_must_not_be_reused_by_the_next_owner(has_finalizer: bool) -> None:
     ref, owner = thing()[0], thing("owner")[0]

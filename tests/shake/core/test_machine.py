@@ -136,6 +136,19 @@ def test_a_test_may_take_ten_timeouts_while_the_cluster_changes() -> None:
         wait(machine)
 
 
+@pytest.mark.parametrize(("period", "seconds"), [(0, 60), (20, 60 + 13 * 20)])
+def test_an_operator_that_polls_gets_longer_to_settle(period: int, seconds: int) -> None:
+    machine, _ = in_test(limits=replace(LIMITS, pace=OperatorTiming(period=period)))
+    machine.advance(OperatorAndTestStatus(is_at_checkpoint=True))
+    for _ in range(10 * seconds - 5):
+        machine.tick(0, is_busy=False)
+    machine.tick(1, is_busy=False)
+    for _ in range(10):
+        machine.tick(1, is_busy=False)
+    with pytest.raises(RunFailedError, match="never settles"):
+        machine.tick(2, is_busy=False)
+
+
 def test_an_operator_may_crash_five_times_after_the_fault() -> None:
     machine, injection = in_test(PlannedFault("fail", "create Pod a"))
     injection.mark_started()
