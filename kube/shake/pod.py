@@ -21,7 +21,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.kubelet.containers.prober import resolve_probe
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.report import format_section
-from kube.shake.programs import SubprocessProgram, read_output_tail
+from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import Command, ShakeSetupError
 
 _PROBE_SECONDS: Final = 0.05
@@ -112,7 +112,7 @@ class _OperatorPodProcess(SubprocessProgram):
             if is_ready:
                 return
             if now() > deadline:
-                log = format_section("The operator's log", read_output_tail(self).splitlines()[-8:])
+                log = format_section("The operator's log", self.read_output_tail().splitlines()[-8:])
                 raise ShakeSetupError(
                     f"the operator's readiness probe fails for {self._seconds:g} s: {output}{log}"
                 )

@@ -65,13 +65,12 @@ class RestartableProgram(Protocol):
     def read_output(self, offset: int = 0) -> str:
         """Returns the program's output from ``offset`` on. The beginning of a long output is left out."""
 
+    def read_output_tail(self) -> str:
+        """Returns the end of the program's output, for reports."""
+        return shorten_go_stack_traces(self.read_output())[-_TAIL_BYTES:]
 
-def read_output_tail(program: RestartableProgram) -> str:
-    """Returns the end of the program's output, for reports."""
-    return shorten_go_stack_traces(program.read_output())[-_TAIL_BYTES:]
 
-
-class SubprocessProgram:
+class SubprocessProgram(RestartableProgram):
     """Runs a command as a subprocess. Its home directory, temporary files and output are kept under
     ``folder``.
     """
@@ -201,7 +200,7 @@ class _KillableTransport(LocalTransport):
             raise ConnectionFailedError("the program has been killed", refused=True)
 
 
-class FunctionProgram:
+class FunctionProgram(RestartableProgram):
     """Runs an operator that is an async function instead of a subprocess. Its log contains the exceptions
     that terminated the function.
     """

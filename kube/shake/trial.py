@@ -39,7 +39,7 @@ from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
-from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram, read_output_tail
+from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
 from kube.store.kv import KeyValue, prefix_end
@@ -332,7 +332,7 @@ class FaultInjectionTrial:
             )
             return "; ".join(each for each, _ in counts.most_common(2))
         if error.failure == TEST_FAILS and not callable(self._settings.test):
-            return "; ".join([error.detail, *read_output_tail(self.test).strip().splitlines()[-1:]])
+            return "; ".join([error.detail, *self.test.read_output_tail().strip().splitlines()[-1:]])
         return error.detail
 
     def _watched_kinds(self) -> frozenset[str]:
@@ -400,7 +400,7 @@ class FaultInjectionTrial:
             reconcile_errors={
                 ref: self._redact_secrets(error) for ref, error in tap.find_reconcile_errors().items()
             },
-            log=self._redact_secrets(read_output_tail(self._operator)),
+            log=self._redact_secrets(self._operator.read_output_tail()),
         )
 
     def _redact_secrets(self, text: str) -> str:
@@ -413,7 +413,7 @@ class FaultInjectionTrial:
             f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == NEVER_SETTLES_MESSAGE)}"
             + format_section(
                 "The test's output",
-                self._redact_secrets(read_output_tail(self.test)).splitlines()[-LOG_LINES:],
+                self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],
             )
             + format_section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

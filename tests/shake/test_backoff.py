@@ -147,6 +147,12 @@ def test_a_rollout_that_comes_after_a_lasting_error_is_not_a_finding(
                 replicas, annotations = deployment.spec.replicas, deployment.metadata.annotations
             if replicas <= shop.spec["replicas"]:
                 await super().reconcile(client, shop)
+                if (
+                    not replicas
+                ):  # this label differs from that of a fresh object, before the rollout is missed
+                    await client.patch(
+                        "cm", "shop", {"metadata": {"labels": {"first": str(shop.spec["replicas"])}}}
+                    )
             elif "shrink" not in annotations:
                 await client.patch("deployment", "shop", {"metadata": {"annotations": {"shrink": "later"}}})
             for _ in range(5 * (replicas >= fails_from)):

@@ -5,6 +5,7 @@ The checks come from the operator testing tool Acto. They inject no faults.
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
 from typing import Final
 
 import msgspec
@@ -86,7 +87,7 @@ class UpdateVersusCreateComparer:
 
     def find_obstacle(self, experiment: SpecChangeTestRuns, found: Sequence[Difference]) -> str:
         """Describes what may explain ``found`` without a bug in the operator, or returns ""."""
-        changed, fresh, sample = experiment.changed, experiment.fresh, experiment.sample
+        changed, fresh = experiment.changed, experiment.fresh
         # Nothing excuses a crash or an RBAC denial.
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
@@ -97,8 +98,7 @@ class UpdateVersusCreateComparer:
         if expected is not None and has_other_pods_pending([expected], after):
             return LOST_RACE_REASON
         errors = find_failed_connections(after, self._masks)
-        is_rollout_missing = self._is_rollout_missing(found, after.writes[len(before.writes) :])
-        if not is_rollout_missing:
+        if not self._is_rollout_missing(found, after.writes[len(before.writes) :]):
             # Many operators log such errors all the time and still work. So drop the errors that also occur
             # before the spec change, or with a newly created resource.
             for run in filter(None, (changed.checkpoints[0], fresh)):
@@ -106,11 +106,28 @@ class UpdateVersusCreateComparer:
                     errors.pop(key, None)
         if errors:
             return f"the operator can't reach a simulated pod: {next(iter(errors.values()))}"
+        error = self._find_blocking_reconcile_error(experiment, found)
+        return error and f"its reconcile fails even without the change: {error}"
+
+    def _find_blocking_reconcile_error(
+        self, experiment: SpecChangeTestRuns, found: Sequence[Difference]
+    ) -> str:
+        """Returns an error that predates the change and keeps the operator from updating a workload, or "".
+
+        One missing rollout shows that the operator stops early, which casts doubt on both steps.
+        """
+        changed, sample = experiment.changed, experiment.sample
         # An error that begins with the change is no excuse: the operator must recover from a bad change.
         unchanged = (each for run in (changed, *self._learned) for each in run.checkpoints[:1])
-        error = after.reconcile_errors.get(sample)
-        if is_rollout_missing and error and any(sample in each.reconcile_errors for each in unchanged):
-            return f"its reconcile fails even without the change: {error}"
+        if not any(sample in each.reconcile_errors for each in unchanged):
+            return ""
+        steps = pairwise((*changed.checkpoints, changed))
+        for prefix, (before, after) in zip((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX), steps, strict=False):
+            of_step = [each for each in found if each.what.startswith(prefix)]
+            if sample in after.reconcile_errors and self._is_rollout_missing(
+                of_step, after.writes[len(before.writes) :]
+            ):
+                return after.reconcile_errors[sample]
         return ""
 
     def _is_rollout_missing(self, found: Sequence[Difference], writes: Sequence[RecordedWrite]) -> bool:
