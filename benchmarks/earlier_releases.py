@@ -31,7 +31,7 @@ RENAMED = {
     "kube.client.interface": {"RequestOptions": "Options"},
     "kube.client.kubeconfig.exec_credential": {"ExecPlugin.get_credential": "credential"},
     "kube.client.kubeconfig.kubeconfig": {"build_kubeconfig": "for_cluster"},
-    "kube.client.objects.sources": {"read_objects": "read"},
+    "kube.sdk.sources": {"read_objects": "read"},
     "kube.client.tls": {"create_tls_context": "tls_context"},
     "kube.cri.machine": {"NodeLinuxNamespaces": "Machine"},
     "kube.proxy.change_tracker": {

@@ -22,8 +22,8 @@ from kube import ApiError, Cluster, Informer
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
-from kube.client.objects import sources
 from kube.client.wait import has_condition
+from kube.sdk import sources
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
 from kube.shake.tap import OPERATOR

@@ -8,10 +8,6 @@ from kube.base.exports import ImportSuggestionFinder, lazy_exports
 from kube.base.version import VERSION
 
 if TYPE_CHECKING:
-    from kube.actors.cluster.cluster import Cluster
-    from kube.actors.cluster.config import ClusterConfig
-    from kube.actors.function_controller import Controller
-    from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
     from kube.apimachinery.config_files import ConfigurationError
     from kube.apimachinery.errors import (
         AlreadyExistsError,
@@ -31,14 +27,18 @@ if TYPE_CHECKING:
     from kube.client.kubeconfig.kubeconfig import load as load_kubeconfig
     from kube.client.kubeconfig.kubeconfig import write as write_kubeconfig
     from kube.client.leaderelection.candidate import ElectionConfig
-    from kube.client.objects.convert import from_dict, to_dict, to_yaml
+    from kube.cluster.cluster import Cluster
+    from kube.cluster.config import ClusterConfig
     from kube.cri.programs.program import PodProgram
     from kube.cri.programs.rules import ImageRule
     from kube.dashboard.server import Dashboard
     from kube.etcd.client.config import Etcd3Config
     from kube.kubelet.config import KubeletConfig
     from kube.sdk.client import Client
+    from kube.sdk.controller import Controller
+    from kube.sdk.convert import from_dict, to_dict, to_yaml
     from kube.simulation.scenario.run import simulate
+    from kube.snapshots.snapshot import Snapshot, SnapshotError
     from kube.store.wal.disk import DataDirectoryError
     from kube.tracing.options import TracingOptions
     from kube.why.answer import why as ask_why
@@ -50,12 +50,12 @@ else:
         "AuthenticationOptions": "kube.apiserver.authentication.options",
         "AuthorizationOptions": "kube.apiserver.authorization.options",
         "Client": "kube.sdk.client",
-        "Cluster": "kube.actors.cluster.cluster",
-        "ClusterConfig": "kube.actors.cluster.config",
+        "Cluster": "kube.cluster.cluster",
+        "ClusterConfig": "kube.cluster.config",
         "ConfigurationError": "kube.apimachinery.config_files",
         "ConflictError": "kube.apimachinery.errors",
         "ConnectionFailedError": "kube.client.errors",
-        "Controller": "kube.actors.function_controller",
+        "Controller": "kube.sdk.controller",
         "Dashboard": "kube.dashboard.server",
         "DataDirectoryError": "kube.store.wal.disk",
         "ElectionConfig": "kube.client.leaderelection.candidate",
@@ -70,16 +70,16 @@ else:
         "ListenError": "kube.apiserver.server",
         "NotFoundError": "kube.apimachinery.errors",
         "PodProgram": "kube.cri.programs.program",
-        "Snapshot": "kube.actors.snapshots.snapshot",
-        "SnapshotError": "kube.actors.snapshots.snapshot",
+        "Snapshot": "kube.snapshots.snapshot",
+        "SnapshotError": "kube.snapshots.snapshot",
         "TracingOptions": "kube.tracing.options",
         "WatchFellBehindError": "kube.client.errors",
         "ask_why": "kube.why.answer:why",
-        "from_dict": "kube.client.objects.convert",
+        "from_dict": "kube.sdk.convert",
         "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
         "simulate": "kube.simulation.scenario.run",
-        "to_dict": "kube.client.objects.convert",
-        "to_yaml": "kube.client.objects.convert",
+        "to_dict": "kube.sdk.convert",
+        "to_yaml": "kube.sdk.convert",
         "write_kubeconfig": "kube.client.kubeconfig.kubeconfig:write",
     }
     __getattr__ = lazy_exports(__name__, _ORIGINS)

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from kube.base.exports import lazy_exports
 
 if TYPE_CHECKING:
-    from kube.actors.cluster.config import Configuration
     from kube.actors.controller_manager import ActivateController, WaitSynced
     from kube.actors.informer import Handler as InformerHandler
     from kube.actors.informer import Informer as ActorInformer
     from kube.actors.runtime.introspection import ActorInfo
     from kube.api.resources.record import Resource
     from kube.api.resources.table import ResourceTable
+    from kube.apimachinery.durations import Span
     from kube.apimachinery.watch import WatchEvent
     from kube.apiserver.audit.log import LogOptions as AuditLogOptions
     from kube.apiserver.audit.options import WebhookOptions as AuditWebhookOptions
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from kube.apiserver.authentication.request_header import RequestHeader
     from kube.apiserver.authorization.options import WebhookAuthorization
     from kube.apiserver.testbench.rules import Selection as FaultSelection
-    from kube.apiserver.testbench.spans import Span
     from kube.apiserver.tuning import Tuning
     from kube.apiserver.webhook.review import ReviewWebhook
     from kube.apiserver.webhook.target import Target as WebhookTarget
@@ -44,9 +43,9 @@ if TYPE_CHECKING:
     from kube.client.keys import HasMetadata
     from kube.client.kinds import Kind
     from kube.client.kubeconfig.connection import Connection
-    from kube.client.pods.streams import PodStreams
     from kube.client.typed import PatchBody, Selector, TypedClient
     from kube.client.watch import Watch as ClientWatch
+    from kube.cluster.config import Configuration
     from kube.controllers.framework.interface import Controller as ManagedController
     from kube.controllers.framework.interface import Gather, Keys, Listers
     from kube.cri.interface import RuntimeHandler
@@ -56,6 +55,7 @@ if TYPE_CHECKING:
     from kube.scheduler.explain import Explanation, NodeExplanation
     from kube.sdk.client import Predicate
     from kube.sdk.objects import Object, Source, Target
+    from kube.sdk.pods.streams import PodStreams
     from kube.sdk.reconciler import Reconcile, WatchPredicate
     from kube.shake.core.judge import Difference
     from kube.simulation.scenario.inputs.files import LoadedScenario
@@ -101,7 +101,7 @@ else:
         "CauseFactory": "kube.base.cause",
         "ClientWatch": "kube.client.watch:Watch",
         "Clock": "kube.base.clock",
-        "Configuration": "kube.actors.cluster.config",
+        "Configuration": "kube.cluster.config",
         "Connection": "kube.client.kubeconfig.connection",
         "Difference": "kube.shake.core.judge",
         "DrainImpact": "kube.simulation.scenario.result",
@@ -136,7 +136,7 @@ else:
         "PodAnswer": "kube.why.answer",
         "PodStage": "kube.simulation.scenario.measuring.collector",
         "PodStatusGroup": "kube.why.workloads",
-        "PodStreams": "kube.client.pods.streams",
+        "PodStreams": "kube.sdk.pods.streams",
         "Predicate": "kube.sdk.client",
         "Progress": "kube.simulation.scenario.run",
         "ReadLog": "kube.why.answer",
@@ -154,7 +154,7 @@ else:
         "Selector": "kube.client.typed",
         "SigningKey": "kube.apiserver.authentication.jwt",
         "Source": "kube.sdk.objects",
-        "Span": "kube.apiserver.testbench.spans",
+        "Span": "kube.apimachinery.durations",
         "StepResult": "kube.simulation.scenario.result",
         "Target": "kube.sdk.objects",
         "TaskOwner": "kube.base.tasks",

@@ -1,6 +1,6 @@
 """Keeps the import paths that earlier releases documented working, although the modules have moved.
 
-The project itself does not use these paths.
+It also covers the paths in pickles of public classes. The project itself does not use any of them.
 """
 
 import os
@@ -13,11 +13,15 @@ from typing import Any, Final
 
 MOVED_MODULES: Final = MappingProxyType(
     {
-        "kube.actors.cluster": "kube.actors.cluster.cluster",
-        "kube.actors.cluster_config": "kube.actors.cluster.config",
+        "kube.actors.cluster": "kube.cluster.cluster",
+        "kube.actors.cluster.cluster": "kube.cluster.cluster",
+        "kube.actors.cluster.config": "kube.cluster.config",
+        "kube.actors.cluster_config": "kube.cluster.config",
+        "kube.actors.function_controller": "kube.sdk.controller",
         "kube.actors.kubelet": "kube.actors.node.kubelet",
         "kube.actors.node": "kube.actors.node.machine",
         "kube.actors.scheduler": "kube.actors.scheduler.actor",
+        "kube.actors.snapshots.snapshot": "kube.snapshots.snapshot",
         "kube.apimachinery.configuration": "kube.apimachinery.config_files",
         "kube.client.client": "kube.sdk.client",
         "kube.client.consistency": "kube.client.cache.consistency",
@@ -70,8 +74,9 @@ class AliasFinder:
     def find_spec(
         cls, name: str, _path: Sequence[str] | None, _target: object = None, /
     ) -> ModuleSpec | None:
-        if name in MOVED_MODULES or any(earlier.startswith(f"{name}.") for earlier in MOVED_MODULES):
-            return ModuleSpec(name, cls, is_package=name not in MOVED_MODULES)  # type: ignore[arg-type]  # a duck-typed loader
+        is_package = any(earlier.startswith(f"{name}.") for earlier in MOVED_MODULES)
+        if is_package or name in MOVED_MODULES:
+            return ModuleSpec(name, cls, is_package=is_package)  # type: ignore[arg-type]  # a duck-typed loader
         return None
 
     @staticmethod
@@ -80,7 +85,9 @@ class AliasFinder:
 
     @staticmethod
     def exec_module(module: ModuleType) -> None:
-        if module.__name__ in MOVED_MODULES:
+        if module.__name__ in MOVED_MODULES and hasattr(module, "__path__"):
+            vars(module)["__getattr__"] = build_moved_module_getattr(module.__name__)
+        elif module.__name__ in MOVED_MODULES:
             present = sys.modules[module.__name__] = import_module(_resolve_moved_module(module.__name__))
             for earlier_module, earlier, name in RENAMED_CLASSES:
                 if earlier_module == module.__name__:

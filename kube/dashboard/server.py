@@ -18,7 +18,6 @@ from typing import Final
 import msgspec
 from multidict import CIMultiDict
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.printers.registry import printer_for
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import ApiError, service_unavailable
@@ -34,6 +33,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
+from kube.cluster.cluster import Cluster
 from kube.dashboard import objects
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding

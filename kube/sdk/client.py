@@ -18,24 +18,24 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Event, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types
-from kube.apiserver.testbench.spans import Span, parse_positive_duration
+from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.callbacks import require_non_async_function
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomResourceTracker
-from kube.client.http.pod_streams import HTTPPodStreams
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
 from kube.client.kinds import Kind, T
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
-from kube.client.pods import streams, targets
-from kube.client.pods.streams import PodStreams
 from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import DEFAULT_BUFFER, Watch
 from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
+from kube.sdk.pods import streams, targets
+from kube.sdk.pods.http_streams import HTTPPodStreams
+from kube.sdk.pods.streams import PodStreams
 
 if TYPE_CHECKING:
     from kube.sdk import waits

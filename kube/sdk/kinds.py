@@ -10,11 +10,11 @@ from typing import Any, Final
 from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ForbiddenError
-from kube.client.http import discovery
 from kube.client.http.transport import HTTPTransport
 from kube.client.kinds import resource_for_kind
 from kube.client.typed import TypedClient
 from kube.client.wait import ObjectWaiter, has_condition
+from kube.sdk import discovery
 
 _ESTABLISH_SECONDS: Final = 30
 """The timeout for each of two waits: for a CRD to become established, and for its kind to appear in discovery."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
-from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
+from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
 """Decodes a manifest item into (typed object, error or None). The error reports unknown fields. Raise it only

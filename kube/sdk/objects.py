@@ -26,12 +26,11 @@ from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClie
 from kube.sdk.kinds import KindResolver
 
 if TYPE_CHECKING:
-    from kube.client.objects import convert, sources
-    from kube.sdk import conditions, manifests, owners
+    from kube.sdk import conditions, convert, manifests, owners, sources
 else:
     # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
-    convert = LazyModule("kube.client.objects.convert")
-    sources = LazyModule("kube.client.objects.sources")
+    convert = LazyModule("kube.sdk.convert")
+    sources = LazyModule("kube.sdk.sources")
     conditions = LazyModule("kube.sdk.conditions")
     manifests = LazyModule("kube.sdk.manifests")
     owners = LazyModule("kube.sdk.owners")

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from kube.api.resources import Resource
-from kube.apiserver.testbench.spans import Span, parse_positive_duration
+from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.logging import USER, get_logger
 from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key

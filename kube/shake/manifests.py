@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -18,9 +17,10 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.version import KUBERNETES_GIT_VERSION
-from kube.client.objects import sources
+from kube.cluster.cluster import Cluster
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
+from kube.sdk import sources
 from kube.sdk.client import Client
 from kube.shake.core import installation
 from kube.shake.core.installation import Json, OperatorDeployment

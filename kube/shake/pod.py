@@ -10,10 +10,10 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery import serializer
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
 from kube.cri.programs.program import PodProgram

@@ -10,13 +10,13 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.patch.merge import create_merge_patch
+from kube.cluster.cluster import Cluster
 from kube.controllers.volume.local_path_provisioner import STANDARD
 from kube.sdk.client import Client
 from kube.shake import manifests

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.apiserver.testbench.spans import parse_positive_duration
+from kube.apimachinery.durations import parse_positive_duration
 from kube.sdk.client import Client
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.plan import validate_fault_pattern

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import suggest_name
 from kube.base.tasks import TaskOwner
+from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles

@@ -12,7 +12,6 @@ from typing import Any, Final, TypeVar, cast
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
@@ -27,6 +26,7 @@ from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
+from kube.cluster.cluster import Cluster
 from kube.shake.core.backoff import find_failing_reconciles
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.masks import (

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.actors.cluster.cluster import Cluster, ClusterConfig
 from kube.actors.network.load_balancers import LOOPBACK_ADDRESS_RANGE, SIMULATED_ADDRESS_RANGE
 from kube.actors.runtime.errors import StopTimeoutError
 from kube.api.types.authentication_v1 import UserInfo
@@ -20,6 +19,7 @@ from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
+from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.controllers.nodeipam import default_cluster_cidr
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault

@@ -18,8 +18,8 @@ import pytest
 from kube.base.extras import build_pip_install_command
 
 if TYPE_CHECKING:
-    from kube.actors.cluster.cluster import Cluster
-    from kube.actors.snapshots.snapshot import Snapshot
+    from kube.cluster.cluster import Cluster
+    from kube.snapshots.snapshot import Snapshot
     from kube.testing.prepare import Prepare
     from kube.testing.thread import KubeServer
     from kube.testing.watchdog import DeadlockWatchdog
@@ -107,7 +107,7 @@ async def kube_cluster(
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
-    from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+    from kube.cluster.cluster import Cluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
     from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     def describe_unready_workloads() -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final, cast
 from urllib.parse import quote
 
-from kube.actors.snapshots.snapshot import Snapshot
+from kube.snapshots.snapshot import Snapshot
 from kube.testing.thread import KubeServer
 
 _LOCK_TIMEOUT_SECONDS: Final = 3600

@@ -7,10 +7,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Concatenate, ParamSpec, Self
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.testing.blocking import (
     BlockingProxy,

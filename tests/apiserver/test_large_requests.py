@@ -9,8 +9,8 @@ from typing import Any, Final
 import aiohttp
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
+from kube.cluster.cluster import Cluster
 
 LINES: Final = 300_000
 """The most lines of Python that a request may run on the loop in one piece. The longest has a third of that."""

@@ -7,11 +7,11 @@ from typing import Any, Final
 import aiohttp
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api import schema
 from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import Field, GoType
 from kube.api.types.authentication_v1 import UserInfo
+from kube.cluster.cluster import Cluster
 from tests.apiserver.every_resource import TABLE_OF_ROWS
 
 OBJECTS: Final = 150

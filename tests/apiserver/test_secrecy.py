@@ -12,7 +12,6 @@ from typing import Any, Final
 import aiohttp
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.audit.log import LogOptions
 from kube.apiserver.audit.options import AuditOptions
@@ -21,6 +20,7 @@ from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import TlsConfig
+from kube.cluster.cluster import Cluster
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
 
 CANARY: Final = "canary-7f3a-fell-silent"

@@ -9,11 +9,11 @@ from contextlib import asynccontextmanager
 from typing import Any
 from unittest.mock import patch
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
+from kube.cluster.cluster import Cluster
 
 USERS = {
     "operator": UserInfo(username="operator", groups=("permitted",)),

@@ -4,10 +4,10 @@ import os
 
 import pytest
 
-from kube.actors.cluster import config as cluster_config
-from kube.actors.cluster.config import ClusterConfig
 from kube.cli.flags import options
 from kube.cli.up.command import up
+from kube.cluster import config as cluster_config
+from kube.cluster.config import ClusterConfig
 from kube.cri import runtimes
 from kube.cri.host.finding import HostCheckResult
 from kube.cri.interface import RuntimeUnavailableError

@@ -91,7 +91,7 @@ def test_public_signatures_show_only_public_types(package: str) -> None:
     ("module", "annotation", "private"),
     [
         ("kube.store.kv", "list[Event]", []),
-        ("kube.actors.cluster.config", "File | None", []),
+        ("kube.cluster.config", "File | None", []),
         ("kube.actors.runtime.system", "Callable[[], 'ActorCell']", ["ActorCell"]),
         ("kube.store.raft.status", "Status", ["Status"]),
     ],

@@ -23,8 +23,6 @@ from typing import Any
 from aiohttp import web
 
 from kube import ApiError, Cluster
-from kube.actors.snapshots import contents
-from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.resources import BUILTIN, ResourceTable
 from kube.apimachinery.config_files import ConfigFile, ConfigFileError
 from kube.apimachinery.regexp import RegexpError, compile_regexp
@@ -34,14 +32,16 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection
-from kube.client.objects import sources
 from kube.cri.images import unpack
 from kube.cri.images.archive import open_archive
 from kube.cri.images.documents import ImageError
 from kube.etcd.backup.bolt.pages import BRANCH, BRANCH_ELEMENT, LEAF, LEAF_ELEMENT, PAGE
 from kube.etcd.backup.bolt.reader import read_newest_meta_page
 from kube.etcd.backup.file import BackupError, backup_status, encode_backup, read_backup
+from kube.sdk import sources
 from kube.simulation.scenario.inputs import reader, trace
+from kube.snapshots import contents
+from kube.snapshots.snapshot import Snapshot, SnapshotError
 from kube.store.raft.storage import MemoryStorage
 
 MAX_GROWTH = 200 << 20

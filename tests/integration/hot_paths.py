@@ -13,8 +13,8 @@ from types import FrameType
 from typing import Any
 
 import kube
-from kube.actors.cluster.cluster import Cluster
 from kube.base.clock import LoopClock
+from kube.cluster.cluster import Cluster
 from kube.simulation.loop import run
 from tests.apiserver.wire import served
 

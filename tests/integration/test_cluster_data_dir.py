@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.cluster.cluster import Cluster
 from kube.store.wal.disk import DataDirectoryError
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube.actors.cluster.cluster import Cluster, ClusterConfig
 from kube.apiserver.server import ListenError
 from kube.base.clock import SystemClock
+from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.store import Etcd3Store
 

@@ -7,18 +7,18 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster
-from kube.actors.cluster.cluster import ClusterConfig
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.stored_ca import KEY
 from kube.base.clock import SystemClock
+from kube.cluster.cluster import ClusterConfig
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.errors import UnreachableError
 from kube.etcd.client.store import Etcd3Store
 from kube.store.errors import CorruptError
 from kube.store.kv import Event, EventType
-from tests.actors.cluster.test_cluster import deployment
+from tests.cluster.test_cluster import deployment
 from tests.store.servers import DEBIAN, DISTRO, Server, etcd, free_port
 
 one_loop = pytest.mark.asyncio(loop_scope="session")  # see tests.store.servers.share_a_loop

@@ -13,7 +13,6 @@ import pytest
 from msgspec.structs import replace
 
 from kube import Client, Cluster
-from kube.actors.cluster import cluster as cluster_module
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.api.types.apps_v1 import Deployment
@@ -28,9 +27,10 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector
+from kube.cluster import cluster as cluster_module
 from kube.store.kv import Store
 from kube.store.local import LocalStore, StoreConfig
-from tests.actors.cluster.test_cluster import deployment
+from tests.cluster.test_cluster import deployment
 from tests.store.waiting import slept
 
 BOTH = {"scheduler", "controller-manager"}
@@ -260,6 +260,6 @@ async def test_a_start_that_takes_too_long_names_the_missing_part(
     monkeypatch.setattr(
         cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
     )
-    monkeypatch.setattr("kube.actors.cluster.readiness.is_node_ready", is_node_ready)
+    monkeypatch.setattr("kube.cluster.readiness.is_node_ready", is_node_ready)
     with pytest.raises(TimeoutError, match=r"the nodes were not ready within \d+ s"):
         await Cluster(store=store, nodes=1).start()

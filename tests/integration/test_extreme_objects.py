@@ -20,7 +20,7 @@ from kube.api.types.apps_v1 import Deployment
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.meta.v1 import ObjectMeta
-from tests.actors.cluster.test_cluster import deployment
+from tests.cluster.test_cluster import deployment
 from tests.integration.extreme_objects import Extremes, least
 
 SEARCH = os.environ.get("HYPOTHESIS_PROFILE") == "search"

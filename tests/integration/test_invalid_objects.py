@@ -16,9 +16,8 @@ import pytest
 from msgspec.structs import replace
 
 from kube import Cluster, InvalidError, Snapshot
-from kube.actors.cluster.config import default_node_config
-from kube.actors.snapshots.contents import SnapshotContents
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_not_found
+from kube.cluster.config import default_node_config
 from kube.cri.network import nftables
 from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.dns import messages
@@ -28,6 +27,7 @@ from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
 from kube.proxy.settings import build_proxier_settings
 from kube.simulation import LoopClock, run
+from kube.snapshots.contents import SnapshotContents
 from kube.store.kv import KeyValue
 from kube.why.answer import why
 from kube.why.report import describe_unready_objects

@@ -8,7 +8,6 @@ import pytest
 from msgspec.structs import replace
 
 from kube.actors import jq_process
-from kube.actors.cluster.cluster import Cluster
 from kube.actors.controller_manager import ControllerManager
 from kube.actors.node.external_nodes import ExternalNodes
 from kube.api.helpers.nodes import is_node_ready
@@ -20,6 +19,7 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.serializer import decode
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.clock import LoopClock
+from kube.cluster.cluster import Cluster
 from kube.controllers.kwok.controller import KwokController
 from kube.controllers.kwok.expressions import evaluate_jq
 from kube.simulation.loop import run

@@ -15,8 +15,6 @@ from typing import Any
 import pytest
 
 from kube import Cluster
-from kube.actors.cluster import cluster as cluster_module
-from kube.actors.cluster import start as cluster_start
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,
@@ -28,6 +26,8 @@ from kube.api.types.rbac_v1 import ClusterRole
 from kube.apiserver import start_hooks
 from kube.apiserver.bootstrap.objects import DefaultObjectBootstrapper
 from kube.client.leaderelection.candidate import ElectionConfig
+from kube.cluster import cluster as cluster_module
+from kube.cluster import start as cluster_start
 from kube.sdk.client import Client
 from kube.store.errors import NoLeaderError
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import (
     Container,
@@ -20,6 +19,7 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.base.clock import LoopClock
+from kube.cluster.cluster import Cluster
 from kube.cri.simulated.image_rules import ImageScript
 from kube.cri.simulated.scripts import Script
 from kube.cri.simulated.timelines import Phase

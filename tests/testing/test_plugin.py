@@ -21,7 +21,7 @@ SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "setti
 
 
 def test_pytest_does_not_rewrite_the_modules_of_the_cluster() -> None:
-    from kube.actors.cluster import cluster
+    from kube.cluster import cluster
 
     assert type(cluster.__loader__) is SourceFileLoader
 

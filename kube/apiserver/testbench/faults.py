@@ -7,11 +7,11 @@ from math import inf
 from typing import Any, Self, TypeVar, Unpack, cast
 
 from kube.api.resources import ResourceTable
+from kube.apimachinery.durations import Span
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
 from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
 from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, parse_rule
-from kube.apiserver.testbench.spans import Span
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_timer_scheduler
 from kube.client.interface import WatchSink

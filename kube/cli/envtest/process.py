@@ -7,13 +7,13 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
 from kube.cli.envtest.shared_store import JournaledEtcdStore, take_over_store
 from kube.cli.errors import CommandError
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
+from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.store.kv import Store
 
@@ -28,8 +28,8 @@ class _ClusterWithEtcd(Cluster):
 
     def __init__(self, shared: JournaledEtcdStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:
-            from kube.actors.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
-            from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
+            from kube.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
+            from kube.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
 
             contents = SnapshotContents(
                 revision=state.revision, keys=state.keys, leases=state.leases, time=state.time

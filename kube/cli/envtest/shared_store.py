@@ -82,7 +82,7 @@ class JournaledEtcdStore:
             store = LocalStore(StoreConfig(replicas=1), clock, rng.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
-                from kube.actors.snapshots.store import load_keys  # noqa: PLC0415  # lazy import: only needed to restore data
+                from kube.snapshots.store import load_keys  # noqa: PLC0415  # lazy import: only needed to restore data
 
                 load_keys(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=rng)

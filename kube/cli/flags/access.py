@@ -8,7 +8,6 @@ from typing import Any
 import click
 from msgspec.structs import replace
 
-from kube.actors.cluster import files
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.audit.log import LogOptions
@@ -36,6 +35,7 @@ from kube.apiserver.webhook.target import Target
 from kube.base.wire import pem
 from kube.cli.errors import CommandError, error_with_path, warn
 from kube.client.errors import KubeconfigError
+from kube.cluster import files
 
 Flags = Mapping[str, Any]
 

@@ -22,12 +22,12 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 
 if TYPE_CHECKING:
-    from kube.actors.cluster.cluster import Cluster
+    from kube.cluster.cluster import Cluster
     from kube.kubelet.config import KubeletConfig
 
 
 def _build_node_config(number: int, fields: dict[str, Any]) -> "KubeletConfig":
-    from kube.actors.cluster.config import default_node_config  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
+    from kube.cluster.config import default_node_config  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
     default = default_node_config(number)
     return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))

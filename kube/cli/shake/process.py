@@ -15,12 +15,12 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
 
-from kube.actors.cluster.cluster import Cluster
 from kube.base.processes import descendants, kill_all
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run, run_until_stopped
 from kube.cli.shake.reports import ShakeReportWriter
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.cluster import Cluster
 from kube.shake.core.report import ShakeResult, exit_status, format_count
 from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.shaker import FaultTrialRunner

@@ -14,7 +14,6 @@ import click
 import msgspec
 from msgspec.structs import astuple
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, warn
@@ -22,6 +21,7 @@ from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
+from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.expectations import EXIT_STATUS, overall_outcome
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.measuring.collector import PodStage

@@ -14,7 +14,6 @@ import yaml
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
@@ -44,6 +43,7 @@ from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
+from kube.snapshots.snapshot import Snapshot, SnapshotError
 
 _MAX_DRAIN_SECONDS: Final = 1500
 """The simulated seconds allowed for draining one node, including the waits for replacement pods."""

@@ -409,7 +409,7 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
     """Returns the ``Cluster`` settings for starting from a snapshot file. Only explicitly set flags override
     the snapshot's settings. Raises CommandError.
     """
-    from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # lazy import: only --from needs it
+    from kube.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # lazy import: only --from needs it
 
     try:
         snapshot = Snapshot.load(file)

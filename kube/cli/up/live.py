@@ -8,9 +8,9 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node, Pod
+from kube.cluster.cluster import Cluster
 
 PERIOD: Final = 1.0
 

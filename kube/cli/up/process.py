@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
@@ -20,6 +19,7 @@ from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.up.announcement import print_ready_message
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.etcd.client.config import EtcdURLError
 from kube.store.errors import StoreError

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
@@ -15,6 +14,7 @@ from kube.base.tasks import TaskOwner
 from kube.client.cache.informer import SharedInformer
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.lister import Lister
+from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.measuring.availability import CONTROLLERS, WorkloadAvailabilityStats
 from kube.simulation.scenario.measuring.collector import (
     MIN_UNREADY_SECONDS,

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Container, Pod, PodSpec, Toleration
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.cluster.cluster import Cluster
 
 _PROBE_POD_NAME: Final = "waits-for-a-scheduler"
 _PROBE_POD_NAMESPACE: Final = "kube-system"

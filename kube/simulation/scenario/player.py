@@ -8,8 +8,6 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
-from kube.actors.cluster.config import default_node_config
 from kube.actors.node.failures import NodeFailureInjector
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
@@ -20,6 +18,8 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.client.kinds import resource_for_kind
+from kube.cluster.cluster import Cluster
+from kube.cluster.config import default_node_config
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 from kube.simulation.scenario.inputs.arrivals import generate_arrivals

@@ -9,14 +9,13 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
-from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.types.core_v1 import Node
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
+from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
@@ -40,6 +39,7 @@ from kube.simulation.scenario.virtual_cluster import (
     VirtualCluster,
     virtual_kubelet_configs,
 )
+from kube.snapshots.snapshot import Snapshot, SnapshotError
 
 EPOCH: Final = 1_767_225_600.0
 """The wall-clock time at which a virtual-time run starts: 2026-01-01 00:00 UTC."""

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import Eviction, PodDisruptionBudget
@@ -17,6 +16,7 @@ from kube.apimachinery.labels import parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
+from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats

@@ -5,12 +5,12 @@ from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
+from kube.cluster.cluster import Cluster
 from kube.kubelet.config import AlwaysHealthyNodeConfig, KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.inputs.files import LoadedScenario

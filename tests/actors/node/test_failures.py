@@ -5,13 +5,13 @@ from functools import wraps
 
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.resources.extension import NODE_METRICS
 from kube.api.types.core_v1 import Container, Node, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
+from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.kubelet.simulated.node_groups import NodeGroup

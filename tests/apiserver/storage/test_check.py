@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apiserver.storage.check import RESULT_CACHE_SECONDS, TIMEOUT_SECONDS, StoreHealthCheck
 from kube.base.clock import LoopClock
 from kube.base.metrics import Metrics
+from kube.cluster.cluster import Cluster
 from kube.simulation.loop import run
 from tests.apiserver.wire import served
 

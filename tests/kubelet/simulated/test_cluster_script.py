@@ -5,9 +5,9 @@ from math import inf
 
 import pytest
 
-from kube.actors.cluster.config import ClusterConfig
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base.chance import SeededRandom
+from kube.cluster.config import ClusterConfig
 from kube.cri.simulated.distributions import Exponential
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import NodeFailure

@@ -2,7 +2,6 @@
 
 from typing import Any, Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
 from kube.actors.runtime.cell import ActorCell
 from kube.api.types.authentication_v1 import UserInfo
@@ -13,6 +12,7 @@ from kube.base.clock import LoopClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
+from kube.cluster.cluster import Cluster
 from kube.kubelet.config import KubeletConfig
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace

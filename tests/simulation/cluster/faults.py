@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 from kube.base.chance import SeededRandom
+from kube.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 from kube.store.errors import StoreError
 from kube.store.local import LocalStore
 from tests.simulation.cluster.cluster import SimulatedCluster

@@ -9,14 +9,14 @@ from typing import Any, Final, Protocol
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.actors.cluster.config import default_node_config
 from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Pod
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
+from kube.cluster.components import CONTROLLER_MANAGER_NAME
+from kube.cluster.config import default_node_config
 from kube.simulation import loop
 from tests.simulation.cluster.actions.activity import ADMINISTRATION, USUAL, WITH_CLAIMS
 from tests.simulation.cluster.actions.nodes import uncordon

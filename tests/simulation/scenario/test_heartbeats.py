@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from kube import Cluster, KubeletConfig
-from kube.actors.cluster.config import default_node_config
 from kube.api.helpers.nodes import is_node_ready
 from kube.apiserver.local import LocalTransport
+from kube.cluster.config import default_node_config
 from kube.simulation import LoopClock, loop
 from kube.simulation.scenario import run
 

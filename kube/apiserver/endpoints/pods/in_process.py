@@ -25,7 +25,7 @@ _READ_CHUNK_BYTES: Final = 32 * 1024
 
 
 class LocalPodStreams:
-    """Implements ``kube.client.pods.streams.PodStreams`` for one user, with the same authorization and
+    """Implements ``kube.sdk.pods.streams.PodStreams`` for one user, with the same authorization and
     admission as over HTTP. ``remote`` returns the client for kubelets in other processes.
     """
 

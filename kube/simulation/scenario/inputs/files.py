@@ -13,8 +13,6 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.cluster.config import default_node_config
-from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Node
@@ -23,6 +21,7 @@ from kube.apimachinery.config_files import ConfigFileError, ConfigurationError
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.base import text as texts
+from kube.cluster.config import default_node_config
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.scheduler.config.load import load_scheduler_config as load_configuration
@@ -37,6 +36,7 @@ from kube.simulation.scenario.inputs.origin import SourceCluster, register_crd_r
 from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
 from kube.simulation.scenario.names import find_object_by_reference, format_reference, object_reference
+from kube.snapshots.snapshot import Snapshot, SnapshotError
 
 _CPU_QUANTITY_PATTERN: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
 _FILE_PATH_PATTERN: Final = re.compile(r"/|\.[A-Za-z]\w*$")

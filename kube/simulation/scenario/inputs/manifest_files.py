@@ -10,7 +10,7 @@ from kube.apimachinery import config_files, serializer
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
 from kube.client import manifest
-from kube.client.objects import sources
+from kube.sdk import sources
 from kube.simulation.scenario.inputs.definition import Manifest
 from kube.simulation.scenario.inputs.manifests import find_invalid_annotation
 from kube.simulation.scenario.inputs.origin import register_crd_resources

@@ -7,7 +7,6 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.snapshots.snapshot import Snapshot
 from kube.api.apiextensions.served_resources import iter_served_custom_resources
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
@@ -16,6 +15,7 @@ from kube.apimachinery.serializer import DecodeError
 from kube.apimachinery.time import to_seconds
 from kube.apiserver.storage.codec import Codec
 from kube.kubelet.config import KubeletConfig
+from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import KeyValue
 
 T = TypeVar("T")

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kube.actors import controller_manager
-from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 from kube.actors.node import kubelet
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet
@@ -13,6 +12,7 @@ from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
+from kube.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 from tests.scheduler.comparer import actor_differences
 from tests.simulation.cluster.cluster import SimulatedCluster
 

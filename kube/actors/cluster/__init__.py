@@ -1,8 +1,0 @@
-"""``Cluster``, which starts and stops all other actors, and its configuration and helpers."""
-
-from typing import TYPE_CHECKING
-
-from kube.base.aliases import build_moved_module_getattr
-
-if not TYPE_CHECKING:
-    __getattr__ = build_moved_module_getattr(__name__)

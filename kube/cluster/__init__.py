@@ -1,0 +1,1 @@
+"""``Cluster``, which starts and stops the actors, and its configuration and helpers."""

@@ -1,0 +1,273 @@
+"""The API server of a cluster: its keys and options, and its clients in this process."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, cast
+
+from kube.actors.api_server import ApiServer
+from kube.actors.runtime.system import ActorSystem
+from kube.api.releases.features import LATEST, EnabledFeatureGates, resolve_features
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery.config_files import ConfigurationError
+from kube.apiserver.authentication.jwt import SigningKey
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.apiserver.coordination.stored_ca import (
+    KEYS,
+    TOKEN_KEY,
+    encode_ca,
+    load_or_create_stored_ca,
+    load_or_create_token_key,
+)
+from kube.apiserver.endpoints.health import version_document
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet
+from kube.apiserver.interception import Routes
+from kube.apiserver.local import LocalTransport
+from kube.apiserver.loopback import ADMIN, LoopbackBackend
+from kube.apiserver.options import ServerOptions
+from kube.apiserver.pki import (
+    CLUSTER_CA_NAME,
+    FRONT_PROXY,
+    AutoRenewingKeyPair,
+    CertificateAuthority,
+    generate_token_signing_key,
+)
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock
+from kube.base.on_demand import LazyModule
+from kube.client.interface import Transport
+from kube.client.isolation import CopyingTransport
+from kube.client.typed import TypedClient
+from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cri.programs.rules import ImageRule, has_rule
+from kube.store.kv import Store
+
+if TYPE_CHECKING:
+    from kube.apiserver.coordination import stored_version
+    from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
+    from kube.client.kubeconfig.kubeconfig import Kubeconfig
+    from kube.sdk.client import Client
+else:
+    stored_version = LazyModule("kube.apiserver.coordination.stored_version")
+
+
+class ClusterApiServer:
+    """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and ``stored_keys``."""
+
+    authority: CertificateAuthority
+    signing_key: SigningKey
+    """The key that signs service account tokens."""
+    stored_keys: Callable[[], Mapping[bytes, bytes]]
+    """Returns the CAs and the token signing key as key-value pairs for a snapshot, so that credentials remain
+    valid in a cluster started from that snapshot.
+    """
+    _administrator: AutoRenewingKeyPair
+
+    def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
+        self.loopback = LoopbackBackend(intercepts_http=config.test_bench is not False)
+        self.features = LATEST
+        """The enabled features. The value is only valid after ``start``, because the Kubernetes version may
+        be read from the store.
+        """
+        self._config = config
+        self._controllers = controllers
+        self._client: Client | None = None
+        self._make_client: Callable[[], Client] | None = None
+        self._server: ApiServer | None = None
+
+    async def start(
+        self,
+        system: ActorSystem,
+        store: Store,
+        rng: SeededRandom,
+        clock: Clock,
+        *,
+        session: KeepAliveLeaseSession | None,
+        find_kubelet: FindKubelet,
+        documents: Mapping[str, bytes],
+        routes: Routes | None,
+    ) -> None:
+        """Starts the API server. ``clock`` must be the real clock, because it dates the certificates.
+        ``documents`` maps URL paths to static JSON documents to serve.
+        """
+        self.features = await self._resolve_feature_gates(store)
+        config, options = self._config, self._build_server_options(documents)
+
+        async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
+            if config.may_have_existing_data:
+                return await load_or_create_stored_ca(store, clock.now(), rng.fork(fork), name)
+            return CertificateAuthority.create(clock.now(), rng.fork(fork), name)
+
+        ca, front_proxy = (
+            await load_or_create_ca("pki", CLUSTER_CA_NAME),
+            await load_or_create_ca("front-proxy", FRONT_PROXY),
+        )
+        self.authority = ca
+        self._administrator = AutoRenewingKeyPair(ca.issue_admin_cert, clock.now)
+        keys = rng.fork("service-account-key")
+        service_account_key = (
+            await load_or_create_token_key(store, keys)
+            if config.may_have_existing_data
+            else generate_token_signing_key(keys)
+        )
+        self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
+        self.stored_keys = lambda: {
+            KEYS[CLUSTER_CA_NAME]: encode_ca(ca),
+            KEYS[FRONT_PROXY]: encode_ca(front_proxy),
+            TOKEN_KEY: service_account_key,
+            stored_version.KEY: self.features.version.encode(),
+        }
+
+        def create_server() -> ApiServer:
+            self._server = ApiServer(
+                store,
+                options,
+                ca,
+                self.loopback,
+                front_proxy=front_proxy,
+                service_account_key=service_account_key,
+                session=session,
+                find_kubelet=find_kubelet,
+                routes=routes,
+            )
+            return self._server
+
+        await system.start(create_server, name="api-server")
+        self._make_client = lambda: self._new_client(system, find_kubelet, documents)
+
+    async def _resolve_feature_gates(self, store: Store) -> EnabledFeatureGates:
+        """Raises ConfigurationError."""
+        config, version = self._config, self._config.kubernetes_version
+        if config.may_have_existing_data:
+            version = await stored_version.read_stored_kubernetes_version(store, version)
+        try:
+            features = resolve_features(version, config.feature_gates, config.runtime_config)
+        except ValueError as error:
+            raise ConfigurationError(str(error)) from None
+        if config.may_have_existing_data:
+            await stored_version.store_kubernetes_version(store, features.version)
+        return features
+
+    def _new_client(
+        self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]
+    ) -> "Client":
+        from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
+
+        transport: Transport = CopyingTransport(
+            LocalTransport(self.loopback.build_external_client_backend(), ADMIN)
+        )
+        if (tracer := system.causes.tracer) is not None:
+            from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
+
+            transport = TracedTransport(transport, tracer)
+        return Client(
+            transport,
+            resources=self.loopback.resources,
+            streams=lambda: self._create_pod_streams(find_kubelet),
+            clock=system.clock,
+            documents={**documents, "/version": version_document(self.features)},
+        )
+
+    def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
+        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # lazy import: not needed at startup
+
+        instance = self.loopback.instance
+        if instance is None:
+            raise RuntimeError("the cluster is not running")
+        return LocalPodStreams(
+            self.loopback.build_external_client_backend(),
+            ADMIN,
+            find_kubelet,
+            lambda: instance.outgoing.kubelets,
+        )
+
+    def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
+        # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
+        # the parsed values.
+        config: Any = self._config
+        host, port = config.listen or ("127.0.0.1", 0)
+        return ServerOptions(
+            # Real containers reach the API over HTTPS, so listen unless all nodes are simulated.
+            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},
+            host=host,
+            port=port,
+            tokens=dict(config.tokens),
+            authentication=config.authentication,
+            authorization=config.authorization,
+            audit=config.audit,
+            controllers=frozenset(self._controllers) if config.controllers else None,
+            components=frozenset(
+                ["scheduler"] * bool(config.scheduler) + ["controller-manager"] * bool(config.controllers)
+            ),
+            features=self.features,
+            runtime_config=config.runtime_config,
+            serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
+            service_range=config.service_cluster_ip_range,
+            tuning=config.tuning,
+            aggregates_roles="clusterrole-aggregation" in self._controllers,
+            enabled_plugins=frozenset(config.enable_admission_plugins),
+            disabled_plugins=frozenset(config.disable_admission_plugins),
+            unscripted=None if config.listen is None else self._images_without_simulation_rule,
+            watches_first=config.watches_first,
+            max_events=config.max_events,
+            documents=documents,
+            encryption=config.encryption,
+        )
+
+    def _images_without_simulation_rule(self, pod: Pod) -> list[str]:
+        from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour  # noqa: PLC0415  # lazy import: only Helm tests need it
+
+        script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
+        images = {
+            each.image
+            for each in find_containers_without_behaviour(pod, () if script is None else script.pods)
+        }
+        return sorted(each for each in images if not has_rule(programs, each))
+
+    def startup_error(self) -> str:
+        """Returns the last error that delayed the server's startup, or an empty string."""
+        return "" if self._server is None else self._server.startup_error
+
+    async def aclose(self) -> None:
+        self._server = self._make_client = None
+        client, self._client = self._client, None
+        if client is not None:
+            await client.aclose()
+
+    @property
+    def client(self) -> "Client":
+        if self._client is None:
+            if self._make_client is None:
+                raise RuntimeError("the cluster is not running")
+            self._client = self._make_client()
+        return self._client
+
+    @property
+    def reader(self) -> TypedClient:
+        """A client that returns cached objects without copying them. See ``Cluster.reader``."""
+        return TypedClient(self.loopback.admin_transport(), resources=self.loopback.resources)
+
+    @property
+    def url(self) -> str:
+        """The server's URL, or an empty string if it is not listening."""
+        instance = self.loopback.instance
+        return "" if instance is None else instance.url
+
+    def get_url_and_ca(self) -> tuple[str, bytes] | None:
+        """Returns the server URL and CA certificate for host programs that run as pods, or None if the server
+        is not listening.
+        """
+        return (self.url, self.authority.certificate) if self.url else None
+
+    def kubeconfig(self, name: str) -> "Kubeconfig":
+        """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
+        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
+
+        if not self.url:
+            raise RuntimeError("the cluster is not listening: pass listen=(host, port)")
+        pair = self._administrator()
+        return build_kubeconfig(
+            name,
+            self.url,
+            ca=self.authority.certificate,
+            client_certificate=pair.certificate,
+            client_key=pair.key,
+        )

@@ -1,0 +1,546 @@
+"""The ``Cluster`` class, which combines a store, an API server, controllers, a scheduler and simulated nodes.
+
+Programs use ``Cluster`` with ``async with``, and ``kube up`` runs one. It runs on the current loop, and leaves no
+task, thread, socket or file behind.
+"""
+
+import asyncio
+import inspect
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from datetime import datetime
+from functools import cached_property
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
+
+from kube.actors.elected import LeaderElectionSettings
+from kube.actors.node.kubelet import Kubelet as KubeletActor
+from kube.actors.node.machine import KubeletNode, SimulatedNodes
+from kube.actors.runtime.system import ActorSystem
+from kube.api.helpers.nodes import is_node_ready
+from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Node
+from kube.apimachinery.arguments import check_argument_types
+from kube.apiserver.coordination.fenced_store import FencedStore
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
+from kube.apiserver.interception import ApiRequestInterceptor, Routes
+from kube.apiserver.request_log import RequestLog
+from kube.base.cache import clear_memoized_caches
+from kube.base.chance import SeededRandom
+from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
+from kube.base.metrics import Metrics
+from kube.base.on_demand import LazyModule, LazyObject
+from kube.base.tasks import TaskOwner
+from kube.client.interface import Transport
+from kube.client.typed import TypedClient
+from kube.cluster.api import ClusterApiServer
+from kube.cluster.components import (
+    CONTROLLER_MANAGER_NAME,
+    SCHEDULER_NAME,
+    ClusterComponents,
+    load_scheduler_configuration,
+)
+from kube.cluster.config import ClusterConfig, merge_snapshot_settings
+from kube.cluster.nodes import ClusterNodes, describe_container_runtime
+from kube.cluster.out_of_service import return_to_service, take_out_of_service
+from kube.cluster.readiness import is_leader_election_request, wait_until_usable
+from kube.cluster.registration import register_control_plane_instance
+from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
+from kube.cluster.store import ClusterStore
+from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.names import select_enabled_controllers
+from kube.kubelet.config import KubeletConfig
+from kube.store.kv import Store
+
+if TYPE_CHECKING:
+    from kube.apimachinery.durations import Span
+    from kube.apiserver.testbench.faults import Faults
+    from kube.client.kubeconfig.kubeconfig import Kubeconfig
+    from kube.cluster import copies
+    from kube.cluster.host_access import HostPortPublisher
+    from kube.controllers.kwok.controller import SimulatedMachines
+    from kube.kubelet.simulated.node_failures import FailureKind
+    from kube.scheduler.config.load import SchedulerConfiguration
+    from kube.sdk.client import Client
+    from kube.snapshots.snapshot import Snapshot
+    from kube.tracing.options import TracingOptions
+    from kube.tracing.tracing import ClusterTracing
+else:
+    copies = LazyModule("kube.cluster.copies")
+
+__all__ = ("Cluster", "ClusterConfig")
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
+
+
+def _with_signature_of(
+    _: Callable[P, object],
+) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
+    """Gives the decorated method the signature of another callable, for type checkers and editors."""
+    return lambda method: method
+
+
+@check_argument_types()
+class Cluster:
+    """A Kubernetes cluster that runs in this process.
+
+    ``async with Cluster(nodes=3) as cluster`` waits until all components are running and every node is Ready.
+    If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
+    continues.
+
+    Takes the fields of :class:`ClusterConfig` as arguments. Raises ``kube.apiserver.server.ListenError`` if
+    it can't listen on the address, ``kube.store.wal.disk.DataDirectoryError`` if it can't use the data
+    directory, and ``kube.ConfigurationError`` for mistakes in a configuration.
+    """
+
+    __signature__ = inspect.signature(ClusterConfig)
+
+    @_with_signature_of(ClusterConfig)
+    def __init__(self, **settings: Any) -> None:
+        config = self.config = ClusterConfig(**merge_snapshot_settings(settings))
+        self.nodes: dict[str, KubeletNode] = {}
+        self.published: dict[str, int] = {}
+        """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""
+        self._controllers = select_enabled_controllers(
+            controller_factories(ControllerSettings(root_ca="")), config.controllers
+        )
+        self._api = ClusterApiServer(config, self._controllers)
+        self.loopback = self._api.loopback
+        self._scheduler_configuration = load_scheduler_configuration(config)
+        self._machines: ClusterNodes | None = None
+        self._components: ClusterComponents | None = None
+        self._host_access: HostPortPublisher | None = None
+        self._system: ActorSystem | None = None
+        self._cluster_store = ClusterStore(self.config)
+        self._store: Store | None = None
+        self._session: KeepAliveLeaseSession | None = None
+        self._clock = config.clock or (SystemClock() if config.test_bench is False else AdvanceableClock())
+        if config.snapshot_contents is not None:
+            self._clock = copies.choose_clock_for_restore(config.clock, config.snapshot_contents.time)
+        self._guard: StallTolerantClock | None = None
+        self._stop_task: asyncio.Task[None] | None = None
+        self._steps = StartupTaskRunner()
+        self._tracing: ClusterTracing | None = None
+
+    # -- startup and shutdown
+
+    async def start(self) -> None:
+        """Start the cluster, as ``async with`` does. If startup fails, everything is cleaned up."""
+        if self._system is not None:
+            raise RuntimeError("the cluster has been started already")
+        self._steps = StartupTaskRunner()
+        try:
+            async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS):
+                await self._start()
+        except TimeoutError:
+            failure = self._steps.timeout_error(STARTUP_TIMEOUT_SECONDS)
+            await self.stop()
+            raise failure from None
+        except BaseException:
+            await self.stop()
+            raise
+        try:
+            if self.config.manifests is not None:
+                await self.client.apply(self.config.manifests)
+        except BaseException:
+            await self.stop()
+            raise
+
+    async def _start(self) -> None:
+        config, clock = self.config, self._clock
+        rng = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
+        guard = self._guard = StallTolerantClock(clock)
+        guard.start()
+        metrics, causes = Metrics(), None
+        if config.tracing is not None:
+            from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: few clusters are traced
+
+            options = cast("TracingOptions | str", config.tracing)
+            self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
+            causes = self._tracing.causes
+        system = self._system = ActorSystem(clock=guard, chance=rng, metrics=metrics, causes=causes)
+        store = self._store = await self._cluster_store.open(system, rng)
+        await self._on_store_opened(store)
+        if config.may_have_existing_data and config.seed is not None:
+            # Mix the store's revision into the seed, or this run would generate names and UIDs that are
+            # already in the store.
+            rng = system.chance = rng.fork(f"revision {await store.current_revision()}")
+        if config.is_store_shared:
+            self._session = KeepAliveLeaseSession(store, guard)
+            await self._session.start()
+        # If this process is suspended, another process that shares the external store may become leader.
+        # FencedStore rejects the writes that this process makes after losing leadership.
+        served = store if config.store is None else cast("Store", FencedStore(store))
+        if config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
+            self._steps = StartupTaskRunner(has_data=True)
+        self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
+        scheduler = self._scheduler_configuration if config.scheduler else None
+        await self._api.start(
+            system,
+            served,
+            rng,
+            get_non_jumping_clock(clock),
+            session=self._session,
+            find_kubelet=self._find_kubelet,
+            documents={} if scheduler is None else {"/configz": scheduler.to_configz_json()},
+            routes=self._build_test_control_routes() if config.test_bench else None,
+        )
+        assert self.loopback.instance is not None
+        with self._steps.track_failed_requests(self.loopback.instance):
+            await self._start_components_and_nodes(system, store, rng)
+        if (instance := self.loopback.instance) is not None:
+            self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
+            await instance.wait_for_bootstrap()
+        _require_cluster_running(self._machines).schedule_failures(tuple(self.nodes))
+
+    async def _on_store_opened(self, store: Store) -> None:
+        """A hook for subclasses, called after the store is opened and before the API server starts."""
+
+    def _build_test_control_routes(self) -> Routes:
+        from kube.apiserver.testbench import routes  # noqa: PLC0415  # lazy import: most clusters don't serve these routes
+
+        async def dump_snapshot() -> bytes:
+            return bytes(await self.snapshot())
+
+        return routes.build_routes(self.loopback.interceptor, self.faults, self.advance, dump_snapshot)
+
+    async def _start_components_and_nodes(self, system: ActorSystem, store: Store, rng: SeededRandom) -> None:
+        """Start the components and the nodes, and wait until pods can be created and bound."""
+        steps = self._steps
+        steps.begin_startup_step("the controllers were", is_leader_election_request)
+        configs, candidacy = await register_control_plane_instance(
+            self.config, store, self._session, system.clock, rng
+        )
+        machines = self._machines = ClusterNodes(
+            self.config,
+            system,
+            rng,
+            configs=configs,
+            nodes=self.nodes,
+            api=self._api,
+            transport=self.component_transport,
+        )
+        self._components = ClusterComponents(
+            self.config,
+            self._controllers,
+            self._api,
+            self.component_transport,
+            machines=cast("SimulatedMachines", LazyObject(machines.fake_nodes)),
+            cloud=machines.cloud,
+            candidacy=candidacy,
+            scheduler=self._scheduler_configuration,
+        )
+        if (original := self.config.snapshot_contents) is not None:
+            await machines.restore_from_snapshot(original.killed)
+        await machines.recover_autoscaled_nodes()
+        if self._controllers:
+            await steps.wait_until_done_or_blocked(self.start_component(CONTROLLER_MANAGER_NAME))
+        if self.config.scheduler:
+            steps.begin_startup_step("the scheduler was", is_leader_election_request)
+            await steps.wait_until_done_or_blocked(self.start_component(SCHEDULER_NAME))
+        steps.begin_startup_step("the containers' runtimes were")
+        await self._start_nodes(machines)
+        if self.config.publish or self.config.load_balancers:
+            await self._publish_ports_and_load_balancers(machines, candidacy)
+        await wait_until_usable(steps, system, self.reader, self._controllers, configs)
+
+    async def stop(self) -> None:
+        """Stop everything, within two seconds. Idempotent.
+
+        If the caller is cancelled, shutdown completes before CancelledError is raised. Raises
+        StopTimeoutError if an actor ignored its cancellation.
+        """
+        if self._stop_task is None:
+            self._stop_task = TaskOwner("cluster", on_error=lambda *_: None).start(self._stop(), name="stop")
+        ending, cancelled = self._stop_task, False
+        while not ending.done():
+            try:
+                await asyncio.shield(ending)
+            except asyncio.CancelledError:
+                cancelled = True
+            except Exception:  # noqa: BLE001  # re-raised by result() below
+                break
+        self._stop_task = None
+        if cancelled:
+            raise asyncio.CancelledError
+        ending.result()
+
+    async def _stop(self) -> None:
+        """Stop all parts in the reverse order of their start, even if one of them fails to stop."""
+        system, self._system = self._system, None
+        components, self._components = self._components, None
+        machines = self._machines
+        async with AsyncExitStack() as parts:
+            parts.callback(clear_memoized_caches)
+            parts.callback(setattr, self, "_machines", None)
+            if self._guard is not None:
+                parts.callback(self._guard.stop)
+            if self._tracing is not None:
+                parts.push_async_callback(self._tracing.aclose)
+            parts.push_async_callback(self._cluster_store.aclose)
+            if self._session is not None:
+                parts.push_async_callback(self._session.aclose)
+            if machines is not None:
+                parts.push_async_callback(machines.aclose)
+            if self._host_access is not None:
+                parts.callback(self.published.clear)
+                parts.push_async_callback(self._host_access.aclose)
+            if system is not None:
+                parts.push_async_callback(system.stop)
+            parts.push_async_callback(self._cluster_store.stop_etcd_server)
+            if machines is not None:
+                parts.push_async_callback(machines.shared.broadcaster.aclose)
+            if self.loopback.instance is not None:
+                # Stop serving HTTP before the components release their Leases. Otherwise, another process
+                # could become leader through this API server, which is about to stop.
+                parts.push_async_callback(self.loopback.instance.stop_http)
+            parts.push_async_callback(self._api.aclose)
+            if system is not None:
+                # Stop the kubelets first, so that the rest of the shutdown doesn't wait behind thousands of
+                # busy nodes.
+                parts.push_async_callback(system.stop_all, KubeletActor)
+            if machines is not None:
+                parts.push_async_callback(machines.stop_failure_injection)
+            parts.push_async_callback(self._steps.aclose)
+            self._store = self._session = self._guard = self._tracing = self._host_access = None
+        if components is not None and components.detector is not None:
+            components.detector.verify()
+
+    async def __aenter__(self) -> Self:
+        await self.start()
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.stop()
+
+    async def wait(self) -> None:
+        """Wait until the cluster has stopped. Raises the error that stopped it, if there was one."""
+        await self.system.wait()
+
+    # -- components and nodes
+
+    async def start_component(self, name: str) -> None:
+        """Start ``scheduler`` or ``controller-manager`` with empty caches, and with leader election if
+        several processes share the store. Raises KeyError for an unknown name, and NameTakenError if the
+        component is already running.
+        """
+        await _require_cluster_running(self._components).start(self.system, name)
+
+    async def stop_component(self, name: str) -> None:
+        """Stop ``scheduler`` or ``controller-manager``; the rest of the cluster keeps running. Raises
+        KeyError if the component is not running.
+        """
+        await _require_cluster_running(self._components).stop(self.system, name)
+
+    def component_transport(self, component: str, user: UserInfo) -> Transport:  # noqa: ARG002  # for subclasses
+        """Return the transport for ``scheduler``, ``controller-manager`` or ``kubelet``. Called each time the
+        component starts; for a kubelet, ``user`` identifies the node. Subclasses may wrap the transport.
+        """
+        return self.loopback.transport(user)
+
+    async def _start_nodes(self, machines: ClusterNodes) -> None:
+        ranges = machines.allocate_initial_pod_cidrs() if "nodeipam" in self._controllers else iter(())
+        for config in machines.configs:
+            node = await self._create_node(config)
+            node.spawn(self.system, first_range=next(ranges, ""))
+
+    async def _publish_ports_and_load_balancers(
+        self, machines: ClusterNodes, candidacy: LeaderElectionSettings | None
+    ) -> None:
+        from kube.cluster.host_access import HostPortPublisher  # noqa: PLC0415  # lazy import: few clusters need it
+
+        access = self._host_access = HostPortPublisher(self.config, self.system, machines, self.nodes)
+        self.published.update(await access.publish_ports())
+        if self.config.load_balancers:
+            access.start_load_balancers(self.loopback.admin_transport("service-controller"), candidacy)
+
+    def node_parts(self, config: KubeletConfig) -> SimulatedNodes:  # noqa: ARG002  # for subclasses
+        """Return the services that a node shares with other nodes, such as the event broadcaster. Subclasses
+        may return different ones for each node.
+        """
+        return _require_cluster_running(self._machines).shared
+
+    async def _create_node(self, config: KubeletConfig) -> KubeletNode:
+        node = await _require_cluster_running(self._machines).create_node(config, self.node_parts(config))
+        self.nodes[config.node_name] = node
+        return node
+
+    @property
+    def runtime(self) -> tuple[str, str]:
+        """The name of the nodes' container runtime, and the reason why ``runtime="auto"`` chose it (otherwise
+        ""). If nodes use different runtimes, the name includes node counts: ``2 simulated, 1 oci``.
+        """
+        if self._machines is None:
+            return describe_container_runtime(self.config, self.config.node_configs(), {})
+        return self._machines.runtime
+
+    def _find_kubelet(self, node: str) -> KubeletStreamingAPI | None:
+        return None if self._machines is None else self._machines.find_kubelet(node)
+
+    # -- access to the running cluster
+
+    @property
+    def system(self) -> ActorSystem:
+        """The cluster's actor system. Raises RuntimeError if the cluster is not running."""
+        return _require_cluster_running(self._system)
+
+    @property
+    def store(self) -> Store:
+        """The key-value store of the running cluster."""
+        return _require_cluster_running(self._store)
+
+    @property
+    def metrics(self) -> Metrics:
+        """The Prometheus metrics of the running cluster."""
+        return self.system.metrics
+
+    @property
+    def client(self) -> "Client":
+        """An in-process client with administrator rights. It returns copies of objects."""
+        return self._api.client
+
+    @property
+    def reader(self) -> TypedClient:
+        """Like ``client``, but it returns the cached objects without copying them. The objects must not be modified."""
+        return self._api.reader
+
+    @cached_property
+    def faults(self) -> "Faults":
+        """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
+        from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # lazy import: only tests need it
+
+        return Faults(self._require_request_interceptor(), self.loopback.resources, self._clock)
+
+    @property
+    def requests(self) -> RequestLog:
+        """A log of the most recent requests made over HTTPS or through ``client``."""
+        return self._require_request_interceptor().requests
+
+    async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # takes a timeout, like Client.wait_for
+        """Wait until nothing has written to the API for ``quiet`` seconds, ignoring Leases and the kubelets'
+        node status updates.
+
+        Raises TimeoutError, which lists the writes that are still happening.
+        """
+        from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # lazy import: only tests need it
+
+        _require_cluster_running(self._system)
+        await wait_until_requests_settle(self._require_request_interceptor(), quiet, timeout)
+
+    async def advance(self, duration: "Span") -> datetime:
+        """Advance the cluster's clock by a number of seconds or a duration such as ``"2h"``, and return the
+        new time. Timers fire in order. Raises ValueError for an invalid duration, and RuntimeError if the
+        cluster does not support clock jumps.
+        """
+        from kube.cluster.advance import advance_clock, require_clock_jump_support  # noqa: PLC0415  # lazy import: only tests need it
+
+        self._require_request_interceptor()
+        require_clock_jump_support(self.config, self.nodes, self.loopback)
+        return await advance_clock(
+            self._clock, lambda: _require_cluster_running(self._guard), self.loopback, duration
+        )
+
+    async def snapshot(self) -> "Snapshot":
+        """Return a snapshot of the current objects and nodes. ``Cluster(snapshot=snapshot)`` starts a copy; a
+        snapshot can be reused.
+        """
+        return await copies.take_snapshot(
+            self.config,
+            self.store,
+            self._api,
+            _require_cluster_running(self._machines),
+            self.system.clock.now(),
+        )
+
+    def _require_request_interceptor(self) -> ApiRequestInterceptor:
+        if self.config.test_bench is False:
+            raise RuntimeError("this cluster has no test bench: leave out test_bench=False")
+        return self.loopback.interceptor
+
+    @property
+    def kubernetes_version(self) -> str:
+        """The Kubernetes version that the running cluster serves, such as ``"1.34"``."""
+        _require_cluster_running(self._system)
+        return self._api.features.version
+
+    @property
+    def url(self) -> str:
+        """The URL of the API; empty unless ``listen`` was given."""
+        return self._api.url
+
+    @property
+    def scheduler_configuration(self) -> "SchedulerConfiguration | None":
+        """The scheduler's configuration, or None if it uses the default profile."""
+        return self._scheduler_configuration
+
+    @property
+    def etcd_address(self) -> tuple[str, int] | None:
+        """The address of the store's gRPC server; None unless ``etcd_listen`` was given."""
+        return self._cluster_store.etcd_address
+
+    def kubeconfig(self, name: str = "kube-actors") -> "Kubeconfig":
+        """Returns the administrator's kubeconfig. Raises RuntimeError if the cluster was created without
+        ``listen``.
+
+        The certificate is rotated before it expires, so a program that runs for months must fetch the
+        kubeconfig again.
+        """
+        return self._api.kubeconfig(name)
+
+    async def add_node(self, config: KubeletConfig | str) -> None:
+        """Start another node, and wait until it is Ready. If only a name is given, the node gets the default
+        configuration.
+        """
+        if isinstance(config, str):
+            config = _require_cluster_running(self._machines).default_config(config)
+        await (await self._create_node(config)).start(self.system)
+        await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
+        _require_cluster_running(self._machines).schedule_failures((config.node_name,))
+
+    async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # takes a timeout, like Client.wait_for
+        """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are deleted.
+        DaemonSet pods and static pods stay. Raises TimeoutError, which lists the remaining pods.
+        """
+        from kube.cluster.drain import drain  # noqa: PLC0415  # lazy import: only tests need it
+
+        await drain(self.client, name, timeout)
+
+    async def kill_node(self, name: str, *, evict: bool = False) -> None:
+        """Simulate a power failure until ``mend_node``: the node's heartbeats stop and its containers are
+        lost. The API server is not notified, so the pods move after about six minutes. With ``evict`` they
+        move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
+        deleted. Raises KeyError for an unknown node.
+        """
+        await _require_cluster_running(self._machines).kill_node(name)
+        if evict:
+            await take_out_of_service(self.reader, name)
+
+    async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
+        """Inject a failure into a simulated node until ``mend_node``. ``NodeFailure`` describes the kinds;
+        ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
+        containers.
+        """
+        await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
+
+    async def mend_node(self, name: str, kind: "FailureKind" = "power") -> None:
+        """Undo ``kill_node`` or ``fail_node``. A node that was powered off restarts without its containers.
+        Raises KeyError for an unknown node.
+        """
+        machines = _require_cluster_running(self._machines)
+        if kind == "power" and (config := machines.get_killed_node_config(name)) is not None:
+            await self.add_node(config)
+            await return_to_service(self.reader, name)
+        else:
+            await machines.get_failure_injector().end_failure(name, kind)
+
+
+def _require_cluster_running(part: T | None) -> T:
+    if part is None:
+        raise RuntimeError("the cluster is not running")
+    return part

@@ -1,0 +1,550 @@
+"""The arguments of ``Cluster``."""
+
+import inspect
+import os
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
+from ipaddress import ip_network
+from itertools import count
+from pathlib import Path
+from socket import gethostname
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from msgspec import Struct, field
+from msgspec.structs import force_setattr
+
+from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.releases.features import resolve_features
+from kube.api.resources.table import list_runtime_config_keys
+from kube.api.types.authentication_v1 import UserInfo
+from kube.apimachinery.arguments import (
+    Conversions,
+    coerce_argument,
+    identity_converter,
+    unknown_argument_error,
+)
+from kube.apiserver.audit.options import AuditOptions
+from kube.apiserver.authentication.options import AuthenticationOptions
+from kube.apiserver.authorization.options import AuthorizationOptions
+from kube.apiserver.coordination.control_planes import IN_STORE_PROCESS
+from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
+from kube.base.clock import Clock, LoopClock
+from kube.base.logging import get_logger
+from kube.base.version import minor_version
+from kube.client.leaderelection.candidate import ElectionConfig
+from kube.cri.programs.rules import ImageRule
+from kube.etcd.client.config import Etcd3Config
+from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
+from kube.store.kv import Store
+from kube.tracing.options import TracingOptions
+
+if TYPE_CHECKING:
+    from kube.cri.registries import RegistrySettings
+    from kube.kubelet.simulated.cluster_script import ClusterScript
+    from kube.kubelet.simulated.node_groups import NodeGroup
+    from kube.snapshots.contents import SnapshotContents
+    from kube.snapshots.snapshot import Snapshot
+else:
+    ClusterScript, NodeGroup, Snapshot = (
+        Struct,
+        Struct,
+        Any,
+    )  # run-time placeholders, to avoid importing the real types, which are rarely used
+
+RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
+_DEFAULT_IPV6_POD_CIDR: Final = "fd00:10:244::/48"
+
+File = str | os.PathLike[str]
+Configuration = File | Mapping[str, Any]
+"""The path of a configuration file, as passed to a ``kube up`` flag, or the file's content as Python values."""
+_FILE_ARGUMENTS: Final = (
+    "audit",
+    "authentication",
+    "authorization",
+    "encryption",
+    "programs",
+    "serving_certificate",
+    "simulation",
+    "tokens",
+    "tracing",
+)
+
+_LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": identity_converter}
+"""Converters for the ``Cluster`` arguments whose type check is relaxed for backward compatibility."""
+
+
+def _default_image_dir() -> str:
+    return os.environ.get("KUBE_IMAGE_DIR") or "~/.local/share/kube-actors/images"
+
+
+class ClusterConfig(Struct, frozen=True, kw_only=True):
+    """The arguments of ``Cluster``.
+
+    Arguments given as files or dicts are parsed immediately. The attribute then holds the parsed value, whose
+    type is listed first in the annotation.
+    """
+
+    nodes: int | Mapping[str, int] | Sequence[KubeletConfig] = 1
+    """The number of nodes, the number per runtime (``{"simulated": 2, "oci": 1}``), or one configuration per node."""
+    replicas: int = 1
+    """The number of members of the store: 1, 3 or 5."""
+    store: str | Etcd3Config | Store | None = None
+    """An external store to use instead of the built-in one: an etcd URL (``etcd://host:port[,…][/prefix]``),
+    a full etcd configuration with certificates, or a store object that the caller runs and closes.
+    """
+    data_dir: Path | str | None = None
+    """A directory in which data persists across restarts. It is created if it does not exist. If None, the
+    data is lost when the process exits.
+    """
+    snapshot: Snapshot | File | None = None
+    """A snapshot to start from: the result of ``Cluster.snapshot``, a snapshot file, or a dump of a real
+    cluster. The new cluster runs in memory. It has the snapshot's nodes, and ``nodes`` can add more.
+    """
+    manifests: Any = None
+    """Manifests to apply during startup, in any form that ``Client.apply`` accepts."""
+    listen: tuple[str, int] | None = None
+    """Host and port for HTTPS, with port 0 for a free one. By default no socket is opened."""
+    etcd_listen: tuple[str, int] | None = None
+    """Host and port at which this process serves its store over etcd's gRPC API; port 0 for a free one. It
+    has neither TLS nor authentication, and every client can read and write everything, so use a loopback
+    address.
+    """
+    controllers: Sequence[str] = ("*",)
+    """The controllers to run, as in kube-controller-manager's flag: ``("*", "-daemonset")``."""
+    scheduler: bool = True
+    """Whether to run the scheduler. False leaves scheduling to another process."""
+    scheduler_config: Path | str | Mapping[str, Any] | None = None
+    """A KubeSchedulerConfiguration: profiles, extenders, back-off. A file, or the same fields as Python values."""
+    scheduler_plugins: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
+    """Custom scheduler plugins by name. Each is a class or factory that takes the plugin's arguments and a
+    framework handle. If ``scheduler_config`` is set, it chooses the plugins to enable. Otherwise all are
+    enabled.
+    """
+    tokens: Mapping[str, UserInfo] | File = field(default_factory=dict)
+    """The accepted bearer tokens with their users, or a token file."""
+    authentication: AuthenticationOptions | Configuration = AuthenticationOptions()
+    """The authentication settings. In a dict, ``client_ca``, ``signing_key``, ``other_keys`` and ``webhook``
+    (a kubeconfig) may be given as file paths.
+    """
+    authorization: AuthorizationOptions | Configuration = AuthorizationOptions()
+    """The authorizers, by default Node and RBAC."""
+    audit: AuditOptions | Mapping[str, Any] | None = None
+    """The audit policy and log file: ``{"policy": "policy.yaml", "log": "audit.log"}``. Requests from the
+    cluster's own components are logged too.
+    """
+    cluster_cidr: str = ""
+    """The pod CIDR. The default is 10.244.0.0/16, or a larger range if there are too many nodes for that. For
+    dual-stack pods, add a comma and an IPv6 range.
+    """
+    node_mask: int = 24
+    """The prefix length of each node's pod CIDR. In a dual-stack cluster, it applies to the first range of
+    ``cluster_cidr``, and the second range always uses /64.
+    """
+    node_monitor_period: float = 5.0
+    """The seconds between two checks of the nodes' heartbeats."""
+    node_monitor_grace_period: float = 50.0
+    """The seconds without a heartbeat after which a node is no longer ready."""
+    namespace_deletion_delay: float | None = None
+    """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``."""
+    kubernetes_version: str | None = None
+    """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
+    or else 1.37.
+    """
+    feature_gates: Mapping[str, bool] = field(default_factory=dict)
+    """The API server's feature gates that differ from their defaults: ``{"WatchList": False}``."""
+    runtime_config: Mapping[str, bool] = field(default_factory=dict)
+    """The API versions and resources to enable or disable, like kube-apiserver's ``--runtime-config``. For
+    example, ``{"scheduling.k8s.io/v1beta1": True}`` enables PodGroups.
+    """
+    enable_admission_plugins: Collection[str] = ()
+    """Admission plugins to enable in addition to the defaults. The only one available is
+    ``OwnerReferencesPermissionEnforcement``.
+    """
+    disable_admission_plugins: Collection[str] = ()
+    """The admission plugins to disable, named as in kube-apiserver."""
+    service_cluster_ip_range: str = DEFAULT_CIDR
+    """The Service CIDR. It can only be changed for an in-memory cluster. With simulated nodes it may be IPv6,
+    or one range of each family for dual-stack: ``"10.96.0.0/16,fd00:10:96::/112"``. Pods then have IPv6
+    addresses too.
+    """
+    tuning: Tuning = DEFAULT_TUNING
+    """The API server's limits and timeouts, which ``kube envtest`` takes from kube-apiserver's flags."""
+    serving_certificate: tuple[bytes, bytes] | tuple[File, File] | None = None
+    """The API server's TLS certificate and key, as PEM data or file paths. If set, clients must trust this
+    certificate's CA instead of the CA in ``kubeconfig()``.
+    """
+    watches_first: bool = False
+    """Whether to send a write's watch events before its HTTP response, which keeps client caches fresher.
+    Each event then costs one socket write per watch.
+    """
+    max_events: int = 50_000
+    """The maximum number of Events. If there are more, the oldest are deleted before their one-hour TTL
+    expires. Each Event takes about 1.3 KB.
+    """
+    encryption: bytes | Configuration = b""
+    """An EncryptionConfiguration, YAML or JSON: which resources are encrypted in the store, and with which keys."""
+    leader_election: ElectionConfig | bool | None = None
+    """Whether the scheduler and the controllers use leader election, or an ``ElectionConfig`` with its
+    timings. By default it is enabled if other processes can join, that is, if the store is shared or the API
+    server listens.
+    """
+    runtime: str = "simulated"
+    """The nodes' container runtime: ``simulated``, or on Linux ``oci``, ``containerd`` or ``process``.
+    ``auto`` picks the best one that works on this host, and `Cluster.runtime` reports the choice and the
+    reason.
+    """
+    image_dir: Path | str = field(default_factory=_default_image_dir)
+    """The directory in which real nodes store images; all clusters on this machine can share it. The default
+    is the environment variable ``KUBE_IMAGE_DIR``, or else ``~/.local/share/kube-actors/images``.
+    """
+    plain_http: Sequence[str] = ()
+    """The registries to access without TLS, as ``HOST`` or ``HOST:PORT``. Loopback registries need not be listed."""
+    registry_mirrors: Mapping[str, str | Sequence[str]] = field(default_factory=dict)
+    """The mirrors that real nodes try before a registry: ``{"docker.io": "https://mirror.example.com"}``."""
+    dns_upstreams: Sequence[str] | None = None
+    """The DNS servers that resolve external names for pods with real containers. Defaults to the servers in
+    this host's /etc/resolv.conf.
+    """
+    publish: Sequence[str] = ()
+    """Ports of real nodes to publish on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host port comes
+    first; 0 picks a free port, which ``Cluster.published`` reports. ``8080:node-1:80`` forwards to one node
+    only.
+    """
+    load_balancers: bool = False
+    """Whether Services of type LoadBalancer get an address. With real nodes, the address is reachable from
+    this host.
+    """
+    programs: Sequence[ImageRule] | Sequence[Mapping[str, Any]] | File = ()
+    """Host programs or coroutines to run for simulated pods with matching images. Also set ``listen``, so
+    that they can reach the API.
+    """
+    host_images: Sequence[str] = ()
+    """Images whose containers use this host's file system and virtual environment instead of the image's
+    content: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the entry point. Applies to the
+    runtimes ``process`` and ``oci``.
+    """
+    simulation: ClusterScript | Configuration | None = None
+    """A script that defines the behavior of simulated nodes and pods."""
+    node_groups: Sequence[NodeGroup] = ()
+    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. A
+    group's node is skipped if ``nodes`` or the snapshot already has a node with that name.
+    """
+    tracing: TracingOptions | Configuration | None = None
+    """Configures OpenTelemetry tracing. A string such as ``http://localhost:4318`` is an OTLP endpoint, which
+    receives a trace of every request. To use a configuration file, pass a ``Path``.
+    """
+    seed: int | None = None
+    """Makes generated names, uids and random choices repeatable."""
+    clock: Clock | None = None
+    """The cluster's clock. The default follows the system clock, and ``Cluster.advance`` can move it forward."""
+    detect_mutations: bool = False
+    """Whether to check that no component changes a cached object, which all of them share."""
+    test_bench: bool | None = None
+    """Controls the test bench, which logs requests and injects faults. By default it is only available from
+    Python. True also serves it to administrators over HTTPS, under /testbench/. False disables it.
+    """
+
+    def __post_init__(self) -> None:
+        for name in _FILE_ARGUMENTS:
+            if _is_unparsed_config_value(name, given := getattr(self, name)):
+                from kube.cluster.files import ARGUMENT_PARSERS  # noqa: PLC0415  # lazy import: most clusters have no configuration files
+
+                force_setattr(self, name, ARGUMENT_PARSERS[name](given))
+        if self.snapshot is not None:
+            force_setattr(self, "snapshot", _load_snapshot(self.snapshot))
+            if self.data_dir is not None or self.store is not None:
+                raise ValueError("the copy of a snapshot is in memory: leave out data_dir and store")
+        if isinstance(cast("object", self.nodes), str | float):
+            raise TypeError(f"nodes is a whole number, as in nodes=3, not {self.nodes!r}")
+        for name, address in (("listen", self.listen), ("etcd_listen", self.etcd_listen)):
+            if not _is_address(address):
+                raise TypeError(
+                    f'{name} is a host and a port, as in {name}=("127.0.0.1", 0), not {address!r}'
+                )
+        for name, parameter in CLUSTER_CONFIG_SIGNATURE.parameters.items():
+            if (value := getattr(self, name)) is not parameter.default:
+                force_setattr(self, name, coerce_argument("Cluster", parameter, value, _LENIENT_CONVERSIONS))
+        if isinstance(self.clock, LoopClock):
+            outside = {
+                "data_dir": self.data_dir is not None,
+                "store": isinstance(self.store, (str, Etcd3Config)),
+                "listen": self.listen is not None,
+                "etcd_listen": self.etcd_listen is not None,
+                "runtime": self.runtime != RUNTIMES[0],
+            }
+            if used := [name for name, is_used in outside.items() if is_used]:
+                raise ValueError(
+                    f"a cluster in virtual time has no disk, network or processes: leave out {' and '.join(used)}"
+                )
+        if self.data_dir is not None and self.store is not None:
+            raise ValueError("data_dir is for a store in this process: leave it out if you give a store")
+        if self.etcd_listen is not None and self.store is not None:
+            raise ValueError("etcd_listen is for a store in this process: leave it out if you give a store")
+        if self.namespace_deletion_delay is not None and not self.namespace_deletion_delay >= 0:
+            raise ValueError(
+                f"namespace_deletion_delay is 0 or more seconds, not {self.namespace_deletion_delay}"
+            )
+        self.registry_settings()  # raises ValueError if the settings are invalid
+        if self._has_node_groups and self.nodes != (1 if self.snapshot is None else 0):
+            raise ValueError("the simulation has nodes: leave out the other argument nodes")
+        self._validate_node_groups()
+        self._validate_api_server_settings()
+        self._validate_published_ports()
+        self._validate_host_images_setting()
+        for runtime in self.runtimes():
+            if runtime not in RUNTIMES:
+                raise ValueError(f"runtime is one of {', '.join(RUNTIMES)}, not {runtime!r}")
+        if not (self.store is None or isinstance(self.store, (str, Etcd3Config, Store))):
+            raise TypeError(
+                f"a store is an etcd's URL, an Etcd3Config or an object with kube.store.kv.Store's methods, not {self.store!r}"
+            )
+
+    def _validate_node_groups(self) -> None:
+        if self.node_groups:
+            from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # lazy import: most clusters have no node groups
+
+            ClusterScript(nodes=self.groups, autoscaler=(self.script or ClusterScript()).autoscaler)
+        if self.autoscales and (self.is_store_shared or "*" not in self.controllers):
+            raise ValueError(
+                "a node group with max needs a cluster with its own store and the default controllers: "
+                "leave out store and etcd_listen, and have * among the controllers"
+            )
+
+    def _validate_api_server_settings(self) -> None:
+        if self.kubernetes_version is not None:
+            force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
+        # An existing store may supply the Kubernetes version. In that case the feature gates are checked
+        # later, at startup.
+        if self.kubernetes_version is not None or not self.may_have_existing_data:
+            resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
+        if self.runtime_config and (unknown := self.runtime_config.keys() - list_runtime_config_keys()):
+            raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
+        if self.enable_admission_plugins or self.disable_admission_plugins:
+            from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # lazy import: most clusters use the default plugins
+
+            names.validate_plugin_names(self.enable_admission_plugins, self.disable_admission_plugins)
+        if self.service_cluster_ip_range != DEFAULT_CIDR:
+            self._validate_service_cidrs()
+
+    def _validate_service_cidrs(self) -> None:
+        try:
+            ranges = [
+                ip_network(each.strip(), strict=False) for each in self.service_cluster_ip_range.split(",")
+            ]
+        except ValueError as error:
+            raise ValueError(f"the service cluster IP range must be one or two networks: {error}") from None
+        if len({each.version for each in ranges}) < len(ranges):
+            raise ValueError("the service cluster IP range can have only one network of each IP family")
+        is_simulated = self.runtimes() == {RUNTIMES[0]}
+        least = 8 if is_simulated else 16  # with real nodes, the DNS Service takes the range's tenth IP
+        if any(each.num_addresses < least for each in ranges):
+            raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
+        if self.is_store_shared or self.data_dir is not None:
+            raise ValueError("service_cluster_ip_range is for a cluster in memory")
+        force_setattr(self, "service_cluster_ip_range", ",".join(map(str, ranges)))
+        for each in (each for each in ranges if each.version == 6):
+            if each.prefixlen < 64:
+                raise ValueError(
+                    f"shortest allowed prefix length for service CIDR is 64, got {each.prefixlen}"
+                )
+            if not is_simulated:
+                raise ValueError(
+                    "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
+                )
+            if not self.cluster_cidr:  # pods need IPv6 addresses to be endpoints of IPv6 Services
+                from kube.controllers.nodeipam import default_cluster_cidr  # noqa: PLC0415  # lazy import: rarely needed
+
+                pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
+                force_setattr(self, "cluster_cidr", f"{pods},{_DEFAULT_IPV6_POD_CIDR}")
+
+    def _validate_host_images_setting(self) -> None:
+        if self.host_images:
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
+
+            parse_host_images(self.host_images)
+            if self.runtimes().isdisjoint(("process", "oci")):
+                raise ValueError("host images need the runtime process or oci: choose one of them")
+
+    def _validate_published_ports(self) -> None:
+        if self.publish:
+            from kube.actors.network.loopback_ports import parse_published_node_ports  # noqa: PLC0415  # lazy import: rarely needed
+
+            names = {"", *(config.node_name for config in self.node_configs())}
+            if unknown := {port.node for port in parse_published_node_ports(self.publish)} - names:
+                raise ValueError(f"cannot publish a port of {min(unknown)}: the cluster has no such node")
+            if self.runtimes() == {RUNTIMES[0]}:
+                raise ValueError(
+                    "simulated nodes have no ports to publish: choose a runtime with real containers, such as auto"
+                )
+
+    @property
+    def script(self) -> ClusterScript | None:
+        """The ``simulation`` argument, parsed into a ``ClusterScript``."""
+        return cast("ClusterScript | None", self.simulation)
+
+    @property
+    def snapshot_contents(self) -> "SnapshotContents | None":
+        """Return the contents of ``snapshot``, or None if no snapshot was given."""
+        return None if self.snapshot is None else cast("Snapshot", self.snapshot).contents
+
+    @property
+    def _has_node_groups(self) -> bool:
+        return self.script is not None and bool(self.script.nodes)
+
+    @property
+    def groups(self) -> tuple[NodeGroup, ...]:
+        """All node groups, from both the ``simulation`` and the ``node_groups`` setting."""
+        return *(() if self.script is None else self.script.nodes), *self.node_groups
+
+    @property
+    def autoscales(self) -> bool:
+        return any(group.max is not None for group in self.groups)
+
+    @property
+    def is_store_shared(self) -> bool:
+        """Whether other control planes can use the store."""
+        return self.store is not None or self.etcd_listen is not None
+
+    @property
+    def may_have_existing_data(self) -> bool:
+        """Whether the store may have the data of an earlier cluster."""
+        return self.is_store_shared or self.data_dir is not None or self.snapshot is not None
+
+    def registry_settings(self) -> "RegistrySettings | None":
+        """Return the image registry settings from ``plain_http`` and ``registry_mirrors``, or None if neither
+        is set. Raises ValueError if they are invalid.
+        """
+        if not self.plain_http and not self.registry_mirrors:
+            return None
+        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # lazy import: rarely needed
+
+        return RegistrySettings.from_options(self.plain_http, self.registry_mirrors)
+
+    def runtimes(self) -> set[str]:
+        """Return the runtimes of all configured nodes, plus the default runtime for nodes added later."""
+        return {self.runtime, *(config.runtime for config in self.node_configs() if config.runtime)}
+
+    def runtimes_by_node_index(self) -> tuple[str, ...]:
+        """Return the runtime of each numbered node (``node-0`` and so on). An empty string means the default
+        ``runtime``.
+        """
+        if self._has_node_groups:
+            return ()
+        if isinstance(self.nodes, int):
+            return ("",) * self.nodes
+        if isinstance(self.nodes, Mapping):
+            return tuple(runtime for runtime, count in self.nodes.items() for _ in range(count))
+        return ()
+
+    def get_namespace_deletion_delay(self) -> float:
+        if self.namespace_deletion_delay is not None:
+            return self.namespace_deletion_delay
+        # ``kubectl delete -f`` may delete a namespace and then its objects. With no delay, it gets NotFound.
+        return 0.0 if self.listen is None else 5.0
+
+    def stable_control_plane_id(self) -> str:
+        """Return a string that identifies this control plane across restarts."""
+        if self.store is None:
+            return IN_STORE_PROCESS
+        return gethostname() if self.listen is None else f"{gethostname()} {self.listen[0]}:{self.listen[1]}"
+
+    def resolve_leader_election_config(self) -> ElectionConfig | None:
+        if isinstance(self.leader_election, ElectionConfig):
+            return self.leader_election
+        is_on = (
+            self.is_store_shared or self.listen is not None
+            if self.leader_election is None
+            else self.leader_election
+        )
+        return ElectionConfig() if is_on else None
+
+    def node_configs(self, numbers: Iterable[int] | None = None) -> tuple[KubeletConfig, ...]:
+        """Return the configurations of the initial nodes. ``numbers`` supplies the N in generated ``node-N``
+        names, and defaults to 0, 1, 2 and so on.
+        """
+        given, original = self._build_explicit_node_configs(numbers), self.snapshot_contents
+        for group in self.node_groups:
+            names = {each.node_name for each in given}
+            own = group.initial_node_configs(
+                len(given), partial(default_node_config, grace_period=self.node_monitor_grace_period)
+            )
+            given += tuple(each for each in own if each.node_name not in names)
+        if original is None:
+            return given
+        names = {each.node_name for each in (*original.nodes, *original.killed)}
+        return *original.nodes, *(each for each in given if each.node_name not in names)
+
+    def _build_explicit_node_configs(self, numbers: Iterable[int] | None) -> tuple[KubeletConfig, ...]:
+        if self.script is not None and self.script.nodes:
+            return self.script.node_configs(
+                partial(default_node_config, grace_period=self.node_monitor_grace_period)
+            )
+        if not isinstance(self.nodes, int | Mapping):
+            return tuple(self.nodes)
+        for given in (self.nodes,) if isinstance(self.nodes, int) else self.nodes.values():
+            if given < 0:
+                raise ValueError(f"nodes is 0 or more, not {given}")
+        grace, runtimes = self.node_monitor_grace_period, self.runtimes_by_node_index()
+        return tuple(
+            default_node_config(number, grace, runtime)
+            for number, runtime in zip(count() if numbers is None else numbers, runtimes, strict=False)
+        )
+
+
+def merge_snapshot_settings(settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Returns the ``Cluster`` arguments, with missing ones filled in from the snapshot's settings."""
+    for name in settings.keys() - CLUSTER_CONFIG_SIGNATURE.parameters.keys():
+        raise unknown_argument_error("Cluster", name, CLUSTER_CONFIG_SIGNATURE.parameters)
+    if settings.get("snapshot") is None:
+        return settings
+    snapshot = _load_snapshot(settings["snapshot"])
+    return {**snapshot.settings, **settings, "snapshot": snapshot}
+
+
+def _load_snapshot(given: object) -> Snapshot:
+    from kube.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: rarely needed
+
+    if isinstance(given, Snapshot):
+        return given
+    if not isinstance(given, str | os.PathLike):
+        raise TypeError(
+            f"snapshot is the result of await cluster.snapshot(), or a file, not a {type(given).__name__}"
+        )
+    loaded = Snapshot.load(given)
+    for note in loaded.notes:
+        get_logger(__name__).warning(note)
+    return loaded
+
+
+CLUSTER_CONFIG_SIGNATURE: Final = inspect.signature(ClusterConfig)
+
+
+def _is_unparsed_config_value(name: str, given: object) -> bool:
+    if name == "programs" and isinstance(given, tuple | list):
+        return bool(given) and all(isinstance(each, Mapping) for each in given)
+    if name == "serving_certificate":
+        return isinstance(given, tuple | list) and not all(isinstance(each, bytes) for each in given)
+    if isinstance(given, str):
+        return bool(given) and name != "tracing"
+    return isinstance(given, os.PathLike) or (isinstance(given, Mapping) and name != "tokens")
+
+
+def _is_address(given: object) -> bool:
+    match given:
+        case None | (str(), int()):
+            return True
+    return False
+
+
+def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
+    """Returns the default configuration of ``node-<number>``."""
+    high, low = divmod(number + 10, 250)
+    return KubeletConfig(
+        node_name=f"{NODE_PREFIX}{number}",
+        node_ip=f"10.0.{high}.{low + 1}",
+        runtime=runtime,
+        # Upstream's defaults have the same ratio: a 40 s Lease for a 50 s grace period.
+        node_lease_duration_seconds=max(1, min(40, int(grace_period * 0.8))),
+        node_status_update_frequency=min(10.0, grace_period / 5),
+        eviction_hard=EVICTION_ON_SHARED_DISKS,
+    )

@@ -1,0 +1,342 @@
+"""Creates a cluster's in-process nodes, each with its configured container runtime."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import count
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from msgspec.structs import replace
+
+from kube.actors.node.machine import KubeletNode, SimulatedNodes
+from kube.actors.runtime.system import ActorSystem
+from kube.api.helpers.pods import is_mirror_pod
+from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.errors import ApiError, is_too_many_requests
+from kube.apiserver.authentication.interface import (
+    NODE_REGISTRAR,
+    PROXY,
+    build_component_user_info,
+    build_node_user_info,
+)
+from kube.apiserver.endpoints.pods import kubelets
+from kube.base.chance import SeededRandom
+from kube.client.event_broadcaster import EventBroadcaster
+from kube.client.interface import Transport
+from kube.client.typed import TypedClient
+from kube.cluster.api import ClusterApiServer
+from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
+from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
+from kube.kubelet.config import COMPONENT as KUBELET
+from kube.kubelet.config import KubeletConfig
+from kube.kubelet.server.streams import KubeletServer
+from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
+
+if TYPE_CHECKING:
+    from kube.actors.node.cloud import SimulatedCloudProvider
+    from kube.actors.node.container_node import ContainerNodeFactory
+    from kube.actors.node.failures import NodeFailureInjector
+    from kube.actors.node.fake_nodes import FakeNodeManager
+    from kube.actors.node.kubelet_api import KubeletApi
+    from kube.cri.programs.rules import ImageRule
+    from kube.cri.programs.runner import HostProgramRunner
+
+T = TypeVar("T", Node, Pod)
+TransportFactory = Callable[[str, UserInfo], Transport]
+"""A function that takes a component's name and user and returns its transport."""
+
+
+class ClusterNodes:
+    """Manages a cluster's nodes while the cluster runs. On shutdown, call ``stop_failure_injection`` before
+    stopping the actors, and ``aclose`` afterwards.
+    """
+
+    def __init__(
+        self,
+        config: ClusterConfig,
+        system: ActorSystem,
+        rng: SeededRandom,
+        *,
+        configs: Sequence[KubeletConfig],
+        nodes: dict[str, KubeletNode],
+        api: ClusterApiServer,
+        transport: TransportFactory,
+    ) -> None:
+        """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
+        self.configs = configs
+        self._config = config
+        self._system = system
+        self._nodes = nodes
+        self._loopback = api.loopback
+        self._access = api.get_url_and_ca
+        self._transport = transport
+        self._programs = _create_host_program_runner(config, system, api)
+        self._containers: ContainerNodeFactory | None = None
+        self._failures: NodeFailureInjector | None = None
+        self._fakes: FakeNodeManager | None = None
+        self._killed: dict[str, KubeletNode] = {}
+        """The nodes that were powered off by ``kill_node``, by name."""
+        self._kwok_servers: dict[str, KubeletServer] = {}
+        """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
+        seed = None if self._config.script is None else self._config.script.seed
+        self._rng = rng.fork("failures") if seed is None else SeededRandom(seed)
+        client = TypedClient(self._loopback.admin_transport(KUBELET))
+        broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"), metrics=system.metrics)
+        self.shared = SimulatedNodes(
+            TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
+            broadcaster,
+            rng.fork("nodes"),
+            self._programs,
+            self._create_node_client,
+            simulation=self._config.script,
+        )
+        """The services that all nodes share, such as the event broadcaster."""
+        self._labels: Mapping[str, Mapping[str, str]] = {}
+        """The labels of each Node restored from a snapshot, by node name."""
+        self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
+
+    def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
+        from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler
+
+        async def start(config: KubeletConfig) -> None:
+            node = self._nodes[config.node_name] = await self.create_node(config, self.shared)
+            node.spawn(self._system)
+            self.schedule_failures((config.node_name,))
+
+        original = self._config.snapshot_contents
+        return SimulatedCloudProvider(
+            self._config.groups,
+            (*self.configs, *(() if original is None else original.killed)),
+            self._nodes,
+            clock=self._system.clock,
+            chance=rng.fork("cloud"),
+            make=partial(default_node_config, grace_period=self._config.node_monitor_grace_period),
+            start=start,
+            stop=self._remove_node,
+        )
+
+    async def _remove_node(self, name: str) -> None:
+        self._killed.pop(name, None)
+        if self._fakes is not None:
+            await self._fakes.stop_machine(name)
+        if name in self._nodes:
+            await self._nodes.pop(name).kill()
+
+    async def recover_autoscaled_nodes(self) -> None:
+        if self.cloud is not None and self._config.data_dir is not None:
+            self.cloud.restart_autoscaled_nodes(await self._list_with_retry(Node))
+
+    def allocate_initial_pod_cidrs(self) -> Iterator[str]:
+        """Yields a pod CIDR for each initial node of a new cluster, as the nodeipam controller would. The
+        nodes can then register as Ready immediately.
+        """
+        config = self._config
+        if config.may_have_existing_data or "," in config.cluster_cidr:
+            return
+        ranges = CidrSet(config.cluster_cidr, config.node_mask)
+        for each in self.configs:
+            if each.pod_cidr:
+                ranges.occupy(each.pod_cidr)
+        for each in self.configs:
+            yield "" if each.pod_cidr else ranges.allocate() or ""
+
+    def _create_node_client(self, name: str) -> TypedClient:
+        return TypedClient(
+            FaultInjectingNodeTransport(name, self._create_node_transport, self._system.clock),
+            resources=self.shared.client.resources,
+        )
+
+    def _create_node_transport(self, name: str) -> Transport:
+        return self._transport("kubelet", build_node_user_info(name))
+
+    async def create_node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
+        """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
+        runtime = config.runtime or self._config.runtime
+        if runtime == RUNTIMES[0]:
+            return shared.create_node(config)
+        return await self._ensure_container_node_factory().create_node(config, shared, runtime, self._system)
+
+    def default_config(self, name: str) -> KubeletConfig:
+        """Returns the configuration for an additional node, with an unused IP address. Raises ValueError if
+        the name is taken.
+        """
+        if name in self._nodes:
+            raise ValueError(f"the node {name} is running already")
+        taken = {node.config.node_ip for node in (*self._nodes.values(), *self._killed.values())}
+        usual = (default_node_config(number, self._config.node_monitor_grace_period) for number in count())
+        return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
+
+    async def kill_node(self, name: str) -> None:
+        """Powers off a node. Raises KeyError if the node is not running."""
+        if name not in self._nodes:
+            raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
+        node = self._killed[name] = self._nodes.pop(name)
+        await node.kill()
+
+    def get_killed_node_config(self, name: str) -> KubeletConfig | None:
+        """Returns the configuration of a node stopped by ``kill_node``, or None if it was not killed or is
+        running again.
+        """
+        return self._killed[name].config if name in self._killed and name not in self._nodes else None
+
+    def running_and_killed_node_configs(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
+        """Returns the configurations of the running nodes and of the killed nodes. KWOK nodes are excluded,
+        because their controller starts them.
+        """
+        fakes = self._fakes
+        running = [
+            node.config for name, node in self._nodes.items() if not (fakes and fakes.has_kubelet(name))
+        ]
+        return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
+
+    async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
+        """Prepares the nodes after a snapshot is restored."""
+        self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
+        if self._config.script is not None and self._config.script.failures:
+            # Simulated failures select nodes by label, and the kubelet's configuration may lack some labels.
+            self._labels = {
+                node.metadata.name: node.metadata.labels for node in await self._list_with_retry(Node)
+            }
+        # Each kubelet will start with the containers of these pods already running.
+        for pod in await self._list_with_retry(Pod):
+            if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
+                self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
+
+    async def _list_with_retry(self, kind: type[T]) -> Iterable[T]:
+        """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a
+        busy machine.
+        """
+        while True:
+            try:
+                return await TypedClient(self._loopback.admin_transport(KUBELET)).list(kind)
+            except ApiError as error:
+                if not is_too_many_requests(error):
+                    raise
+
+    def find_kubelet(self, name: str) -> kubelets.KubeletStreamingAPI | None:
+        found = self._nodes.get(name) or self._killed.get(name)
+        return self._kwok_servers.get(name) if found is None else found.kubelet_endpoint
+
+    def get_failure_injector(self) -> "NodeFailureInjector":
+        if self._failures is None:
+            from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # lazy import: few nodes fail
+
+            self._failures = NodeFailureInjector(self._system, self._nodes)
+        return self._failures
+
+    def fake_nodes(self) -> "FakeNodeManager":
+        """Returns the simulator for user-created Nodes, creating it on first use."""
+        if self._fakes is None:
+            from kube.actors.node.fake_nodes import FakeNodeManager  # noqa: PLC0415  # lazy import: few clusters have KWOK nodes
+
+            self._fakes = FakeNodeManager(
+                self._system,
+                self._nodes,
+                self._kwok_servers,
+                lambda: self.shared,
+                default_node_config,
+                killed=self.get_killed_node_config,
+            )
+        return self._fakes
+
+    def schedule_failures(self, names: Iterable[str]) -> None:
+        """Schedules the failures that the simulation script defines for these nodes."""
+        simulation = self._config.script
+        if simulation is not None and simulation.failures:
+            failures = self.get_failure_injector()
+            for name in names:
+                failures.schedule_for_node(
+                    self._nodes[name], simulation.failures, self._rng, self._labels.get(name)
+                )
+
+    def _ensure_container_node_factory(self) -> "ContainerNodeFactory":
+        if self._containers is None:
+            from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
+
+            config, system = self._config, self._system
+            network = ClusterNetwork(
+                system,
+                self._loopback.admin_transport(),
+                self._loopback.serve_on_additional_network,
+                service_ip=dns_service_ip(config.service_cluster_ip_range),
+                service_cidr=config.service_cluster_ip_range,
+                upstreams=config.dns_upstreams,
+                host="" if config.listen is None else get_reachable_host_address(config.listen[0]),
+                cluster_cidr=config.cluster_cidr or default_cluster_cidr(len(self.configs), config.node_mask),
+            )
+            self._containers = ContainerNodeFactory(
+                system,
+                Path(config.image_dir).expanduser(),
+                None if config.data_dir is None else Path(config.data_dir).expanduser() / "nodes",
+                self._programs,
+                registries=config.registry_settings(),
+                host_images=parse_host_images(config.host_images),
+                network=network,
+                proxy=self._transport("kube-proxy", build_component_user_info(PROXY)),
+                make_api=self._create_kubelet_api,
+            )
+        return self._containers
+
+    def _create_kubelet_api(self) -> "KubeletApi":
+        """Creates the kubelet API server for a node with real containers."""
+        from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # lazy import: most clusters are simulated
+
+        access, shared = self._access(), self.shared
+        assert access is not None
+        return KubeletApi(shared.client, access[1], self._system.clock, shared.chance.fork("certificates"))
+
+    @property
+    def runtime(self) -> tuple[str, str]:
+        return describe_container_runtime(
+            self._config, self.configs, {} if self._containers is None else self._containers.choices
+        )
+
+    async def stop_failure_injection(self) -> None:
+        """Stops failure injection and the simulated cloud. Call this before stopping the actors, or nodes
+        could be restarted during shutdown.
+        """
+        if self.cloud is not None:
+            await self.cloud.aclose()
+        if self._failures is not None:
+            await self._failures.aclose()
+
+    async def aclose(self) -> None:
+        """Stops all containers, and then the host programs."""
+        try:
+            if self._fakes is not None:
+                await self._fakes.aclose()
+            if self._containers is not None:
+                await self._containers.aclose()
+        finally:
+            if self._programs is not None:
+                await self._programs.aclose()
+
+
+def _create_host_program_runner(
+    config: ClusterConfig, system: ActorSystem, api: ClusterApiServer
+) -> "HostProgramRunner | None":
+    if not config.programs:
+        return None
+    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: most clusters run no host programs
+
+    return HostProgramRunner(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
+
+
+def describe_container_runtime(
+    cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
+) -> tuple[str, str]:
+    """Returns the value of ``Cluster.runtime``. ``choices`` maps the runtime name ``auto`` to the runtime
+    that was chosen for it and the reason for that choice.
+    """
+    nodes = Counter(config.runtime or cluster.runtime for config in configs)
+    names, reasons = zip(
+        *[choices.get(name, (name, "")) for name in nodes or (cluster.runtime,)], strict=True
+    )
+    if len(nodes) > 1:
+        names = tuple(f"{count} {name}" for name, count in zip(names, nodes.values(), strict=True))
+    return ", ".join(names), "; ".join(filter(None, reasons))

@@ -1,0 +1,177 @@
+"""Reads Kubernetes objects from the inputs that the client's ``apply`` method accepts: dicts, typed objects,
+strings, files, directories, and lists of these.
+
+Modelled on the resource builder in k8s.io/cli-runtime.
+"""
+
+import inspect
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from kube.api.resources import ResourceTable
+from kube.apimachinery import serializer
+from kube.apimachinery.errors import ApiError, bad_request
+from kube.apimachinery.meta.struct import ApiStruct
+from kube.client import manifest, models
+from kube.client.documents import DocumentError, ManifestDocument, parse_manifest_documents
+from kube.client.kinds import resource_for_kind
+from kube.client.mistakes import explain_invalid_object, warn_of_str_in_secret_data
+from kube.sdk import convert
+
+KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
+"""The kinds that are applied first, because other objects depend on them."""
+_SUFFIXES: Final = (".json", ".yaml", ".yml")
+_MANIFEST_TEXT_PATTERN: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
+"""Distinguishes the content of a manifest from a file path."""
+
+
+class SourceLocation(NamedTuple):
+    """The location of an object in the manifest called ``name``. If the object is an item of a list,
+    ``steps`` holds the keys and indexes that lead to it.
+    """
+
+    name: str
+    document: ManifestDocument
+    steps: tuple[str | int, ...] = ()
+
+
+class ManifestItem(NamedTuple):
+    """An object as a dict with Kubernetes field names. If it was parsed from a manifest, ``place`` is its
+    location there.
+    """
+
+    tree: Mapping[str, Any]
+    place: SourceLocation | None = None
+
+    @property
+    def type(self) -> tuple[str, str]:
+        """The apiVersion and kind. Raises ApiError (400)."""
+        with _add_location_to_errors(self.place):
+            return convert.get_type_meta(self.tree)
+
+    def decode(self, resources: ResourceTable) -> Any:
+        """Returns the typed object. Raises ApiError (400)."""
+        with _add_location_to_errors(self.place):
+            if self.place:  # the object comes from a manifest, so use the error hints for manifests
+                return manifest.decode_json_manifest(serializer.encode(self.tree), resources)[0]
+            return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
+
+    def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
+        """Decodes the object, dropping unknown fields. Returns (object, the error about those fields or None)."""
+        try:
+            return self.decode(resources), None
+        except ApiError as error:
+            if "unknown field" not in error.message:
+                raise
+            try:
+                return resource_for_kind(resources, *self.type).objects.decode(
+                    serializer.encode(self.tree)
+                ), error
+            except (LookupError, TypeError, serializer.DecodeError):
+                raise error from None
+
+
+def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestItem]:
+    """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
+    (400), OSError or TypeError.
+    """
+    if isinstance(source, os.PathLike) or (
+        isinstance(source, str) and not _MANIFEST_TEXT_PATTERN.search(source)
+    ):
+        for file in _list_manifest_files(Path(source).expanduser()):
+            yield from _parse_manifest(file.read_bytes(), str(file))
+    elif isinstance(source, str | bytes):
+        yield from _parse_manifest(source, name)
+    elif isinstance(source, bytearray | memoryview):
+        yield from _parse_manifest(bytes(source), name)
+    elif callable(getattr(source, "read", None)):  # NamedTemporaryFile is not an IOBase
+        yield from _read_file(source, str(getattr(source, "name", name)))
+    elif isinstance(source, ManifestItem):
+        yield source
+    elif isinstance(source, Mapping):
+        yield from _flatten_lists(source, None)
+    elif models.is_kubernetes_client_model(source):
+        yield from _flatten_lists(models.to_manifest(source), None)
+    elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
+        try:
+            serializer.decode(type(source), serializer.encode(source))
+        except (TypeError, serializer.DecodeError) as error:
+            raise explain_invalid_object(source, type(source)) or bad_request(str(error)) from None
+        warn_of_str_in_secret_data(source)
+        yield from _flatten_lists(convert.to_apply_configuration(source), None)
+    elif isinstance(source, Iterable):
+        for each in source:
+            yield from read_objects(each, name)
+    else:
+        raise TypeError(
+            f"pass a dict, an object such as a Pod, YAML or JSON text, a path or a list of these, not {source!r}"
+        )
+
+
+def _read_file(file: Any, name: str) -> Iterator[ManifestItem]:
+    if inspect.iscoroutinefunction(file.read):
+        raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
+    text = file.read()
+    if not text and getattr(file, "seekable", bool)() and file.tell():
+        raise bad_request(f"the file {name} is at EOF, so it has no objects: call its seek(0) first")
+    return _parse_manifest(text, name)
+
+
+def _list_manifest_files(path: Path) -> list[Path]:
+    """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are skipped."""
+    if not path.is_dir():
+        return [path]
+    files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())
+    if not files:
+        raise bad_request(f"the directory {path} has no file that ends in {', '.join(_SUFFIXES)}")
+    return files
+
+
+def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
+    try:
+        for document in parse_manifest_documents(text):
+            place = SourceLocation(name, document)
+            with _add_location_to_errors(place):
+                decoded = serializer.decode_json_tree(document.json, serializer.STRICT)
+                if decoded.problems:
+                    raise bad_request(serializer.strict_decoding_message(decoded.problems))
+            yield from _flatten_lists(decoded.object, place)
+    except DocumentError as error:
+        raise bad_request(f"error parsing {name}: {error}") from None
+
+
+def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[ManifestItem]:
+    """Yields the object, or the items of a list. The items of a typed list such as ``ConfigMapList`` may omit
+    their kind.
+    """
+    with _add_location_to_errors(place):
+        if not isinstance(tree, Mapping):
+            raise bad_request(
+                f"this is not a Kubernetes object: {serializer.encode(tree)[:40].decode(errors='replace')}"
+            )
+        api_version, kind = convert.get_type_meta(tree)
+    if not (kind.endswith("List") and isinstance(tree.get("items", 0), list | tuple | None)):
+        yield ManifestItem(tree, place)
+        return
+    element = {"apiVersion": api_version, "kind": kind.removesuffix("List")}
+    # `items` is null in empty lists from kubectl cluster-info dump.
+    for index, item in enumerate(tree["items"] or ()):
+        inner = place._replace(steps=(*place.steps, "items", index)) if place else None
+        yield from _flatten_lists({**element, **item} if isinstance(item, Mapping) else item, inner)
+
+
+@contextmanager
+def _add_location_to_errors(place: SourceLocation | None) -> Iterator[None]:
+    """Converts errors in the block to ApiError (400) with the location in the manifest."""
+    try:
+        yield
+    except (ApiError, LookupError, ValueError) as error:
+        if place is None:
+            raise bad_request(str(error)) from None
+        steps = error.steps if isinstance(error, manifest.InvalidManifestFieldError) else ()
+        line = place.document.find_line((*place.steps, *steps))
+        raise bad_request(f"error decoding {place.name}: line {line}: {error}") from None

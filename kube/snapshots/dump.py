@@ -1,0 +1,252 @@
+"""Converts the output of ``kubectl get -A -o yaml`` into the contents of a snapshot. This module does no I/O.
+
+Objects are stored as they are, skipping admission and validation, which they already passed in the original
+cluster.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Network
+from itertools import islice
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kube.api.apiextensions.served_resources import is_crd_served, iter_served_custom_resources
+from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.types.admissionregistration_v1 import (
+    MutatingWebhookConfiguration,
+    ValidatingWebhookConfiguration,
+)
+from kube.api.types.apiextensions_v1 import CustomResourceConversion, CustomResourceDefinition
+from kube.api.types.apiregistration_v1 import APIService
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
+from kube.api.types.core_v1 import Service
+from kube.api.types.networking_v1 import ServiceCIDR
+from kube.apimachinery import serializer
+from kube.apimachinery.errors import ApiError
+from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.version import version_priority
+from kube.apiserver.storage.codec import Codec
+from kube.base import text as texts
+from kube.sdk import sources
+from kube.snapshots import nodes, stand_ins, workloads
+from kube.snapshots.contents import PROCESS_LEASE_PREFIXES, InheritedClusterSettings, SnapshotContents
+from kube.snapshots.inventory import DumpInventory, namespaced_name
+from kube.store.kv import KeyValue
+from kube.store.lease import LeaseSnapshot
+
+_END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
+"""Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
+_CLUSTER_INFO_MARKER: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
+_KINDS_NOT_IN_CLUSTER_INFO: Final = (
+    "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
+)
+_BETA_TO_STABLE_VERSION: Final = {
+    ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
+    ("batch/v1beta1", "CronJob"): "batch/v1",
+    ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
+}
+"""Maps removed beta API versions to the stable versions that have the same fields."""
+_CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+_EXAMPLE_DUMP_COMMAND: Final = "kubectl get -A -o yaml all,nodes"
+
+
+def convert_dump_to_snapshot(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
+    """Returns the snapshot contents for a dump, and notes for the user. Raises ValueError, using ``name`` in
+    the message.
+    """
+    return convert_dump_files(((name, data),), name)
+
+
+def convert_dump_files(
+    files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
+) -> tuple[SnapshotContents, list[str]]:
+    """Like ``convert_dump_to_snapshot``, but for several (name, content) pairs. ``skipped`` names the files
+    that were not read; the caller may add to it while ``files`` is being iterated.
+    """
+    items, inventory, is_cluster_info = list[sources.ManifestItem](), DumpInventory(), False
+    for file, data in files:
+        items += _parse_items(data, file)
+        is_cluster_info |= bool(_CLUSTER_INFO_MARKER.search(data))
+    _add_manifests_to_inventory(inventory, (item for item in items if item.type == _CRD_TYPE))
+    _register_crds(inventory)
+    _add_manifests_to_inventory(inventory, (item for item in items if item.type != _CRD_TYPE))
+    for file in skipped:
+        inventory.add_user_note("Left out, because they are not regular files named *.json or *.yaml", file)
+    if not inventory.stored:
+        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {_EXAMPLE_DUMP_COMMAND}"
+        raise ValueError(f"{name} has no objects of a cluster: {why}")
+    if is_cluster_info:
+        inventory.add_user_note(
+            "kubectl cluster-info dump leaves out these kinds", _KINDS_NOT_IN_CLUSTER_INFO
+        )
+    _remove_webhooks_and_api_services(inventory)
+    stand_ins.add_missing_dependency_stubs(inventory)
+    _drop_dangling_owner_refs(inventory)
+    workloads.annotate_pods_to_preserve_state(inventory)
+    running, killed = nodes.build_kubelet_configs(inventory)
+    settings = InheritedClusterSettings(
+        service_cluster_ip_range=_infer_service_cidr(inventory),
+        controllers=_controller_flags_disabling_hpa(inventory),
+    )
+    return replace(
+        _build_snapshot_contents(inventory), nodes=running, killed=killed, settings=settings
+    ), list(inventory.format_notes())
+
+
+def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
+    def insert_separator(end: re.Match[str]) -> str:
+        """Inserts a YAML document separator while preserving line numbers."""
+        return "kind: List" + "\n" * end[1].count("\n") + "---\n"
+
+    try:
+        return list(
+            sources.read_objects(
+                _END_OF_LIST.sub(insert_separator, texts.decode_and_normalize_text(data)).encode(), name
+            )
+        )
+    except (ApiError, texts.EncodingError) as error:
+        why = error.message if isinstance(error, ApiError) else error
+        raise ValueError(
+            f"{name} is neither a snapshot nor the whole output of {_EXAMPLE_DUMP_COMMAND}: {why}"
+        ) from None
+
+
+def _add_manifests_to_inventory(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
+    for item in items:
+        version, kind = _BETA_TO_STABLE_VERSION.get(item.type, item.type[0]), item.type[1]
+        resource, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
+        home = resource and inventory.table.storage_resource_for(resource)
+        if resource is None or home is None:
+            why = "never stored" if resource else "unknown and not defined in the dump"
+            inventory.add_user_note(f"Left out, because the kind {kind} of {version} is {why}", name)
+            continue
+        try:
+            obj = resource.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
+        except serializer.DecodeError as error:
+            inventory.add_user_note(f"Left out, because {error}", f"{kind} {name}")
+            continue
+        meta = obj.metadata
+        if meta.name and meta.uid and bool(meta.namespace) == resource.namespaced:
+            inventory.put(
+                home.objects.convert_to_handler_version(obj) if inventory.table.is_builtin(resource) else obj
+            )
+        else:
+            why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
+            inventory.add_user_note(f"Left out, because {why}", f"{kind} {name}")
+
+
+def _namespaced_name(tree: Mapping[str, Any]) -> str:
+    meta = tree.get("metadata")
+    parts = (meta.get("namespace"), meta.get("name")) if isinstance(meta, Mapping) else ()
+    return "/".join(str(part) for part in parts if part) or "(no name)"
+
+
+def _register_crds(inventory: DumpInventory) -> None:
+    """Registers the resources of the dump's CRDs, and removes their conversion webhooks."""
+    for found in inventory.list_by_kind(CustomResourceDefinition):
+        crd, spec = found, found.spec
+        if spec.conversion is not None and spec.conversion.strategy == "Webhook":
+            served = [each.name for each in spec.versions if each.served] or [
+                each.name for each in spec.versions
+            ]
+            # Without the webhook, store objects in the preferred served version.
+            preferred = min(served, key=version_priority, default="")
+            versions = tuple(replace(each, storage=each.name == preferred) for each in spec.versions)
+            spec = replace(spec, conversion=CustomResourceConversion(strategy="None"), versions=versions)
+            inventory.put(crd := replace(found, spec=spec))
+            inventory.add_user_note(
+                "Left out the conversion webhooks, which a copy must not call", namespaced_name(found)
+            )
+        if not any(each.storage for each in spec.versions):
+            inventory.remove(found)
+            inventory.add_user_note(
+                "Left out, because the CRD has no storage version", namespaced_name(found)
+            )
+        elif is_crd_served(crd):
+            for resource in iter_served_custom_resources(crd):
+                if resource.gvr not in inventory.table:
+                    inventory.table.add(resource)
+
+
+def _remove_webhooks_and_api_services(inventory: DumpInventory) -> None:
+    """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
+    for obj in inventory.all():
+        is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
+        if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
+            inventory.remove(obj)
+            inventory.add_user_note(
+                "Left out, because a copy must not call their servers", f"{obj.kind} {namespaced_name(obj)}"
+            )
+
+
+def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
+    """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the dependents."""
+    uids = {obj.metadata.uid for obj in inventory.all()}
+    for obj in inventory.all():
+        owners = obj.metadata.owner_references
+        if missing := [each for each in owners if each.uid not in uids]:
+            inventory.put(
+                with_metadata(obj, "owner_references", tuple(each for each in owners if each.uid in uids))
+            )
+            for each in missing:
+                sentence = (
+                    f"Left out the references to owners of the kind {each.kind} that the dump lacks, from"
+                )
+                inventory.add_user_note(sentence, f"{obj.kind} {namespaced_name(obj)}")
+
+
+def _infer_service_cidr(inventory: DumpInventory) -> str | None:
+    """Returns the range of the ``kubernetes`` ServiceCIDR, or else a network containing all cluster IPs.
+    Returns None if the default range fits.
+    """
+    for found in inventory.list_by_kind(ServiceCIDR):
+        for cidr in found.spec.cidrs if found.metadata.name == "kubernetes" else ():
+            with suppress(ValueError):  # skip IPv6 CIDRs
+                return str(IPv4Network(cidr))
+    addresses = {}
+    for service in inventory.list_by_kind(Service):
+        for ip in service.spec.cluster_ips or (service.spec.cluster_ip,):
+            with suppress(ValueError):  # skip headless Services and IPv6 addresses
+                addresses[namespaced_name(service)] = IPv4Address(ip)
+    usual = IPv4Network(DEFAULT_CIDR)
+    if addresses.get("default/kubernetes", usual[1]) == usual[1] and all(
+        ip in usual for ip in addresses.values()
+    ):
+        return None
+    network = IPv4Network((min(addresses.values()), 24), strict=False)
+    while max(addresses.values()) not in network:
+        network = network.supernet()
+    return str(network)
+
+
+def _controller_flags_disabling_hpa(inventory: DumpInventory) -> tuple[str, ...] | None:
+    autoscalers = inventory.list_by_kind(HorizontalPodAutoscaler)
+    for each in autoscalers:
+        inventory.add_user_note(
+            "Switched off these autoscalers, which would scale down the idle simulated pods",
+            namespaced_name(each),
+        )
+    return ("*", "-horizontalpodautoscaling") if autoscalers else None
+
+
+def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
+    """Builds the snapshot contents, with new resourceVersions. Objects that expire, such as Events, get one
+    etcd lease per TTL. The TTL doubles as the lease ID.
+    """
+    keys = [
+        KeyValue(
+            key,
+            Codec(resource.objects).encode(with_metadata(obj, "resource_version", "")),
+            at,
+            at,
+            1,
+            resource.ttl,
+        )
+        for at, (key, (resource, obj)) in enumerate(inventory.stored.items(), 2)
+        if not key.startswith(PROCESS_LEASE_PREFIXES)
+    ]
+    leases = tuple(LeaseSnapshot(ttl, ttl) for ttl in sorted({kv.lease for kv in keys} - {0}))
+    return SnapshotContents(revision=len(inventory.stored) + 2, keys=tuple(keys), leases=leases)
