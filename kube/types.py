@@ -46,8 +46,7 @@ if TYPE_CHECKING:
     from kube.client.typed import PatchBody, Selector, TypedClient
     from kube.client.watch import Watch as ClientWatch
     from kube.cluster.config import Configuration
-    from kube.controllers.framework.interface import Controller as ManagedController
-    from kube.controllers.framework.interface import Gather, Keys, Listers
+    from kube.controllers.framework.interface import Gather, Keys, Listers, ManagedController
     from kube.cri.interface import RuntimeHandler
     from kube.cri.simulated.timelines import Phase
     from kube.kubelet.config import ExtraMount
@@ -122,7 +121,7 @@ else:
         "Listers": "kube.controllers.framework.interface",
         "LoadedScenario": "kube.simulation.scenario.inputs.files",
         "Logger": "kube.base.logging",
-        "ManagedController": "kube.controllers.framework.interface:Controller",
+        "ManagedController": "kube.controllers.framework.interface",
         "Metrics": "kube.base.metrics",
         "MutationDetector": "kube.client.cache.mutation_detector",
         "NodeExplanation": "kube.scheduler.explain",

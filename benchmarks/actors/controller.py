@@ -7,7 +7,7 @@ from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
 from benchmarks.loops import PLAIN_LOOPS
-from kube.actors.controller import Controller
+from kube.actors.controller import ControllerActor
 from kube.actors.runtime.system import ActorSystem
 from kube.client.workqueue import Result
 
@@ -33,7 +33,9 @@ async def measure(keys: int, workers: int) -> float:
     names = [f"default/web-{number}" for number in range(keys)]
     async with ActorSystem() as system:
         reconciler = NoOp(keys, asyncio.get_running_loop().create_future())
-        ref = await system.start(lambda: Controller("noop", reconciler, workers=workers), name="controller")
+        ref = await system.start(
+            lambda: ControllerActor("noop", reconciler, workers=workers), name="controller"
+        )
         gc.collect()
         begin = time.perf_counter()
         for start in range(0, keys, BURST):

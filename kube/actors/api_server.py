@@ -61,7 +61,7 @@ class ApiServer(Actor[None]):
             options,
             self._ca,
             clock=context.clock,
-            chance=context.chance,
+            chance=context.rng,
             causes=context.system.causes,
             metrics=context.metrics,
             tasks=context.tasks,

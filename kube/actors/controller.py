@@ -5,7 +5,7 @@ by one worker at a time.
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
@@ -14,6 +14,7 @@ from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
+from kube.base.aliases import build_renamed_getattr
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.base.checkpoints import checkpoint
 from kube.base.logging import USER, get_logger
@@ -83,7 +84,7 @@ def _coalescing_key(message: Message) -> Message:
     return message
 
 
-class Controller(Actor[Message]):
+class ControllerActor(Actor[Message]):
     """Runs `reconciler` on at most `workers` keys at a time. `queue` is the work queue's name in metrics, and
     defaults to `name`.
 
@@ -238,3 +239,7 @@ class Controller(Actor[Message]):
         cause = CURRENT.get()
         if cause is not None and cause.parent is not None:
             self._causes.setdefault(key, cause.parent)
+
+
+if not TYPE_CHECKING:
+    __getattr__ = build_renamed_getattr(__name__, Controller=ControllerActor)

@@ -9,8 +9,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
-from kube.actors.controller import AddAfter, Synced
-from kube.actors.controller import Controller as ControllerActor
+from kube.actors.controller import AddAfter, ControllerActor, Synced
 from kube.actors.controller import Message as ControllerMessage
 from kube.actors.informer import Informer, InformerFactory
 from kube.actors.runtime.actor import Actor
@@ -34,7 +33,7 @@ from kube.client.typed import TypedClient
 from kube.client.workqueue import RateLimiter
 from kube.controllers.activation import ACTIVATION
 from kube.controllers.cache_metrics import register_cache_gauges
-from kube.controllers.framework.interface import Controller, Environment, Watch
+from kube.controllers.framework.interface import Environment, ManagedController, Watch
 from kube.controllers.framework.metrics import make_stale_sync_counter
 from kube.controllers.framework.missed import WatchHandlerRetrier
 from kube.controllers.initializers import NewController, is_built_in
@@ -138,7 +137,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         self._names = select_enabled_controllers(initializers, controllers)
         self._detector = detector
         self._broadcaster: EventBroadcaster | None = None
-        self._running: dict[str, tuple[Controller, ConsistencyStore]] = {}
+        self._running: dict[str, tuple[ManagedController, ConsistencyStore]] = {}
         self._on_kind_added: dict[str, Callable[[Resource], None]] = {}
         """For each controller that watches all kinds, the callback to run when a new kind is served."""
         self._on_kind_removed: dict[str, Callable[[Resource], None]] = {}
@@ -155,7 +154,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         self._broadcaster = EventBroadcaster(
             TypedClient(self._transport),
             context.clock,
-            context.chance,
+            context.rng,
             metrics=context.metrics,
         )
         self.context.metrics.register_callback(
@@ -223,7 +222,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
 
     @staticmethod
-    def _find_inconsistencies(controller: Controller, store: ConsistencyStore) -> list[str]:
+    def _find_inconsistencies(controller: ManagedController, store: ConsistencyStore) -> list[str]:
         compare = getattr(controller, "differences", tuple)
         return [*compare(), *(f"{key} waits for a cache" for key in store.keys_awaiting_cache_sync())]
 
@@ -276,7 +275,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             recorder=recorder,
             now=self.context.clock.now,
             monotonic=self.context.clock.monotonic,
-            chance=self.context.chance.fork(name),
+            rng=self.context.rng.fork(name),
             gather=gather_api_calls,
             enqueue_after=enqueue_after,
             rest=partial(checkpoint, queue="controllers"),

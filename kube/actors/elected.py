@@ -104,12 +104,12 @@ class LeaderElectedRunner(Actor[None]):
         self._observer = LeaseObserver(
             client, clock, elapsed, namespace=candidacy.namespace, config=candidacy.config
         )
-        self._broadcaster = EventBroadcaster(client, context.clock, context.chance.fork("events"))
+        self._broadcaster = EventBroadcaster(client, context.clock, context.rng.fork("events"))
         self._started = asyncio.get_running_loop().create_future()
         self._elector = LeaderElector(
             client,
             clock,
-            context.chance,
+            context.rng,
             name=lease,
             namespace=candidacy.namespace,
             identity=candidacy.identity,

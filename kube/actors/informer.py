@@ -141,7 +141,7 @@ class Informer(SharedInformer[T]):
     """The cache of one resource, whose changes are sent to actors."""
 
     def __init__(self, context: Context[Any], transport: Transport, selection: ListWatchScope) -> None:
-        super().__init__(transport, selection, clock=context.clock, chance=context.chance, latest=True)
+        super().__init__(transport, selection, clock=context.clock, rng=context.rng, latest=True)
         self._handlers: dict[str, Listener[T]] = {}
         self._broken_streams = context.metrics.counter(
             "informer_streams_broken_total", "Watches closed because the informer's inbox was full."

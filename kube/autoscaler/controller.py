@@ -188,7 +188,7 @@ class ClusterAutoscaler:
                     )
             self._unhelped = {pod.metadata.uid for pod in pods}
             return False
-        best = scale_up.choose_best_option(options, self._options.expanders, self._environment.chance)
+        best = scale_up.choose_best_option(options, self._options.expanders, self._environment.rng)
         group, size = best.group, len(members[best.group.name])
         self._provider.create(group, best.zones)
         self._last_scale_up = self._environment.monotonic()

@@ -1,4 +1,4 @@
-"""Keeps the import paths that earlier releases documented working, although the modules have moved.
+"""Keeps the import paths and names that earlier releases documented working, although they have changed.
 
 It also covers the paths in pickles of public classes. The project itself does not use any of them.
 """
@@ -6,10 +6,13 @@ It also covers the paths in pickles of public classes. The project itself does n
 import os
 import sys
 from collections.abc import Callable, Sequence
+from functools import wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from types import CodeType, MappingProxyType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, TypeVar, cast
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 MOVED_MODULES: Final = MappingProxyType(
     {
@@ -115,3 +118,25 @@ def build_moved_module_getattr(package: str) -> Callable[[str], Any]:
         return getattr(import_module(MOVED_MODULES[package]), name)
 
     return get_attribute
+
+
+def build_renamed_getattr(module: str, **present: object) -> Callable[[str], Any]:
+    """Returns a module's ``__getattr__`` that resolves each keyword, an earlier name, to its value."""
+
+    def get_attribute(name: str) -> Any:
+        if name not in present:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        return present[name]
+
+    return get_attribute
+
+
+def accept_chance_as_rng(function: F) -> F:
+    """Lets a function take its ``rng`` argument under the earlier name ``chance`` too."""
+
+    @wraps(function)
+    def wrapper(*arguments: Any, **keywords: Any) -> Any:
+        earlier = {"rng": keywords.pop("chance")} if "chance" in keywords else {}
+        return function(*arguments, **keywords, **earlier)
+
+    return cast("F", wrapper)

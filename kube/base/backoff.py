@@ -4,6 +4,8 @@ import random
 
 from msgspec import Struct
 
+from kube.base.aliases import accept_chance_as_rng
+
 
 class Backoff(Struct, frozen=True):
     """An exponential backoff policy. The delay is `initial * factor**attempt` seconds, limited to `cap`.
@@ -25,34 +27,15 @@ class Backoff(Struct, frozen=True):
         if self.initial < 0 or self.cap < self.initial or self.factor < 1 or self.jitter < 0:
             raise ValueError(f"invalid back-off: {self}")
 
-    def delay(self, attempt: int, chance: random.Random | None = None) -> float:
+    @accept_chance_as_rng
+    def delay(self, attempt: int, rng: random.Random | None = None) -> float:
         """Returns the delay in seconds before `attempt` (0 is the first retry). Jitter is applied only if an
-        rng (`chance`) is given.
+        `rng` is given.
         """
         try:
             delay = min(self.initial * self.factor**attempt, self.cap)
         except OverflowError:
             delay = self.cap
-        if chance is not None and self.jitter:
-            delay *= 1 + self.jitter * chance.random()
+        if rng is not None and self.jitter:
+            delay *= 1 + self.jitter * rng.random()
         return delay
-
-
-class BackoffState:
-    """Counts retry attempts. Each call to `next` returns a longer delay, until `reset` is called."""
-
-    __slots__ = ("_backoff", "_rng", "attempts")
-
-    def __init__(self, backoff: Backoff, rng: random.Random | None = None) -> None:
-        self._backoff = backoff
-        self._rng = rng
-        self.attempts = 0
-
-    def next(self) -> float:
-        """The seconds to wait before the next attempt."""
-        delay = self._backoff.delay(self.attempts, self._rng)
-        self.attempts += 1
-        return delay
-
-    def reset(self) -> None:
-        self.attempts = 0

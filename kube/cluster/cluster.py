@@ -162,13 +162,13 @@ class Cluster:
             options = cast("TracingOptions | str", config.tracing)
             self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
             causes = self._tracing.causes
-        system = self._system = ActorSystem(clock=guard, chance=rng, metrics=metrics, causes=causes)
+        system = self._system = ActorSystem(clock=guard, rng=rng, metrics=metrics, causes=causes)
         store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
         if config.may_have_existing_data and config.seed is not None:
             # Mix the store's revision into the seed, or this run would generate names and UIDs that are
             # already in the store.
-            rng = system.chance = rng.fork(f"revision {await store.current_revision()}")
+            rng = system.rng = rng.fork(f"revision {await store.current_revision()}")
         if config.is_store_shared:
             self._session = KeepAliveLeaseSession(store, guard)
             await self._session.start()
@@ -512,7 +512,7 @@ class Cluster:
         await drain(self.client, name, timeout)
 
     async def kill_node(self, name: str, *, evict: bool = False) -> None:
-        """Simulate a power failure until ``mend_node``: the node's heartbeats stop and its containers are
+        """Simulate a power failure until ``repair_node``: the node's heartbeats stop and its containers are
         lost. The API server is not notified, so the pods move after about six minutes. With ``evict`` they
         move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
         deleted. Raises KeyError for an unknown node.
@@ -522,13 +522,13 @@ class Cluster:
             await take_out_of_service(self.reader, name)
 
     async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
-        """Inject a failure into a simulated node until ``mend_node``. ``NodeFailure`` describes the kinds;
+        """Inject a failure into a simulated node until ``repair_node``. ``NodeFailure`` describes the kinds;
         ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
         containers.
         """
         await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
 
-    async def mend_node(self, name: str, kind: "FailureKind" = "power") -> None:
+    async def repair_node(self, name: str, kind: "FailureKind" = "power") -> None:
         """Undo ``kill_node`` or ``fail_node``. A node that was powered off restarts without its containers.
         Raises KeyError for an unknown node.
         """
@@ -538,6 +538,9 @@ class Cluster:
             await return_to_service(self.reader, name)
         else:
             await machines.get_failure_injector().end_failure(name, kind)
+
+    mend_node = repair_node
+    """The name of ``repair_node`` in earlier releases."""
 
 
 def _require_cluster_running(part: T | None) -> T:

@@ -22,7 +22,7 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
-from kube.controllers.framework.interface import Controller, Environment
+from kube.controllers.framework.interface import Environment, ManagedController
 from kube.controllers.initializers import ControllerSettings, controller_factories
 from kube.kubelet.config import AlwaysHealthyNodeConfig
 
@@ -147,7 +147,7 @@ class ClusterComponents:
             activated=self._activated,
         )
 
-    def _create_autoscaler(self, cloud: "CloudProvider", environment: Environment) -> Controller:
+    def _create_autoscaler(self, cloud: "CloudProvider", environment: Environment) -> ManagedController:
         from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # lazy import: few clusters have one
 
         found, script = self._scheduler_configuration, self._config.script
@@ -156,7 +156,7 @@ class ClusterComponents:
         return ClusterAutoscaler(environment, cloud, self._config.groups, options, **profiles)
 
 
-def _create_service_controller(environment: Environment) -> Controller:
+def _create_service_controller(environment: Environment) -> ManagedController:
     from kube.controllers.service import ServiceController  # noqa: PLC0415  # lazy import: few Services are load balancers
 
     return ServiceController(environment)

@@ -11,13 +11,13 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import ServiceAccount
 from kube.base.wire.certificate_request import CertificateRequest
-from kube.controllers.framework.interface import Controller, Environment
+from kube.controllers.framework.interface import Environment, ManagedController
 from kube.controllers.names import SERVICE_ACCOUNTS
 
 if TYPE_CHECKING:
     from kube.controllers.kwok.controller import SimulatedMachines
 
-NewController = Callable[[Environment], Controller]
+NewController = Callable[[Environment], ManagedController]
 
 
 _CONTROLLERS: Final = {
@@ -143,13 +143,13 @@ controller's module and the settings.
 
 def _create_controller(
     name: str, settings: ControllerSettings | None, environment: Environment
-) -> Controller:
+) -> ManagedController:
     path, maker = _CONTROLLERS[name]
     module = import_module(f"kube.controllers.{path}")
     arguments = []
     if settings is not None and name in _CONFIG_BUILDERS:
         arguments.append(_CONFIG_BUILDERS[name](module, settings))
-    controller: Controller = getattr(module, maker)(environment, *arguments)
+    controller: ManagedController = getattr(module, maker)(environment, *arguments)
     return controller
 
 

@@ -50,7 +50,7 @@ class TTLController:
         if self._step == 0:
             return names
         for name in names:
-            self._environment.enqueue_after(name, self._environment.chance.uniform(0, SPREAD))
+            self._environment.enqueue_after(name, self._environment.rng.uniform(0, SPREAD))
         return ()
 
     def _has_correct_ttl(self, node: Node) -> bool:

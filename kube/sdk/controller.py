@@ -154,7 +154,7 @@ def _create_actor_system(client: Client) -> ActorSystem:
     """Creates an actor system for deterministic simulated runs."""
     # A new system replaces the event loop's stopwatch, so pass the current one.
     return ActorSystem(
-        clock=client.clock, chance=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch
+        clock=client.clock, rng=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch
     )
 
 

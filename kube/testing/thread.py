@@ -158,7 +158,9 @@ class KubeServer(BlockingProxy):
     drain = blocking_method(Cluster.drain)
     fail_node = blocking_method(Cluster.fail_node)
     kill_node = blocking_method(Cluster.kill_node)
-    mend_node = blocking_method(Cluster.mend_node)
+    repair_node = blocking_method(Cluster.repair_node)
+    mend_node = repair_node
+    """The name of ``repair_node`` in earlier releases."""
     settled = blocking_method(Cluster.settled)
     snapshot = blocking_method(Cluster.snapshot)
     start_component = blocking_method(Cluster.start_component)

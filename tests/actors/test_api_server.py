@@ -78,7 +78,7 @@ class Cluster:
 @pytest.fixture
 async def cluster():
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         yield Cluster(system, store)
@@ -241,7 +241,7 @@ async def test_a_restart_keeps_the_port_and_what_is_stored(cluster, tmp_path):
 async def test_a_stop_whose_time_was_up_before_it_began_leaves_no_task():
     """This happens on a host that has stood still."""
     clock, before = SystemClock(), asyncio.all_tasks()
-    system = ActorSystem(clock=clock, chance=SeededRandom(7))
+    system = ActorSystem(clock=clock, rng=SeededRandom(7))
     store = LocalStore(StoreConfig(), clock, SeededRandom(8))
     await start_store_member_actors(system, store)
     await Cluster(system, store).start()

@@ -3,7 +3,7 @@ import logging
 
 import pytest
 
-from kube.actors.controller import AddAfter, Controller, Synced
+from kube.actors.controller import AddAfter, ControllerActor, Synced
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
@@ -31,7 +31,7 @@ def clock():
 @pytest.fixture
 async def system(clock):
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=clock, chance=SeededRandom(1), supervision=plan) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(1), supervision=plan) as system:
         yield system
 
 
@@ -80,7 +80,7 @@ class Gated:
 
 
 def controller(system, reconciler, **options):
-    return system.spawn(lambda: Controller("test", reconciler, **options), name="controller")
+    return system.spawn(lambda: ControllerActor("test", reconciler, **options), name="controller")
 
 
 async def test_every_key_is_reconciled_in_the_order_in_which_it_came(system):
@@ -307,7 +307,7 @@ async def test_after_a_restart_it_subscribes_again_and_begins_with_an_empty_queu
     reconciler = Recorder(a=[SystemError("unreadable")])
     subscribed = []
 
-    class Broken(Controller):
+    class Broken(ControllerActor):
         def _handle_failure(self, key, error):
             raise RuntimeError("the loop itself is broken") from error
 
@@ -364,9 +364,11 @@ async def test_it_reports_as_upstreams_queues_do(system):
 
 async def test_many_changes_to_a_few_keys_take_no_memory(system):
     ref = system.spawn(
-        lambda: Controller("test", Recorder()),
+        lambda: ControllerActor("test", Recorder()),
         name="controller",
-        mailbox=MailboxSpec(capacity=3, overflow=Controller.mailbox.overflow, key=Controller.mailbox.key),
+        mailbox=MailboxSpec(
+            capacity=3, overflow=ControllerActor.mailbox.overflow, key=ControllerActor.mailbox.key
+        ),
     )
     for number in range(1000):
         ref.tell("abc"[number % 3])
@@ -375,7 +377,7 @@ async def test_many_changes_to_a_few_keys_take_no_memory(system):
 
 def test_a_controller_needs_workers():
     with pytest.raises(ValueError, match="at least one worker"):
-        Controller("test", Recorder(), workers=0)
+        ControllerActor("test", Recorder(), workers=0)
 
 
 async def test_a_controller_works_for_any_sender(system):

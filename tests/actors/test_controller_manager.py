@@ -108,7 +108,7 @@ async def test_gather_raises_an_exception_when_all_calls_have_ended():
 @pytest.fixture
 async def system():
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=SystemClock(), chance=SeededRandom(1), supervision=plan) as system:
+    async with ActorSystem(clock=SystemClock(), rng=SeededRandom(1), supervision=plan) as system:
         yield system
 
 
@@ -217,7 +217,7 @@ async def test_a_change_that_a_controller_fails_to_handle_is_repeated_without_de
     assert heard.count((None, "odd")) == 3
     await client.delete(ConfigMap, "odd")
     await until(lambda: heard.count(("odd", None)) == 3)
-    assert [info.restarts for info in system.describe() if info.kind == "Controller"] == [0]
+    assert [info.restarts for info in system.describe() if info.kind == "ControllerActor"] == [0]
     assert {record.exc_info[0] for record in caplog.records if record.exc_info} == {RuntimeError}
     await system.stop_actor(manager)
 

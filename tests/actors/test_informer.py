@@ -103,7 +103,7 @@ async def settle(turns: int = 50) -> None:
 @pytest.fixture
 async def world() -> AsyncIterator[World]:
     clock = FakeClock()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         made = World(system, clock)
         yield made
         made.detector.verify()

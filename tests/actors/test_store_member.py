@@ -45,7 +45,7 @@ async def worlds(replicas: int, **config: Any) -> AsyncIterator[World]:
     guard = StallTolerantClock(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
-    system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
+    system = ActorSystem(clock=guard, rng=SeededRandom(1), supervision=quick)
     store = LocalStore(StoreConfig(replicas=replicas, **config), guard, random.Random(1))
     refs = await start_store_member_actors(system, store)
     yield World(system, store, refs)

@@ -53,7 +53,7 @@ async def running(directory: StoreDirectory, **config: int) -> AsyncIterator[Wor
     guard = StallTolerantClock(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
-    system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
+    system = ActorSystem(clock=guard, rng=SeededRandom(1), supervision=quick)
     settings = StoreConfig(replicas=len(directory.storages), **config)
     store = LocalStore(settings, guard, random.Random(1), directory=directory)
     try:

@@ -67,7 +67,7 @@ class Sink:
 async def store() -> AsyncIterator[LocalStore]:
     """One member, with the host's clock."""
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         yield store

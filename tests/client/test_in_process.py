@@ -56,7 +56,7 @@ class World:
 async def world() -> AsyncIterator[World]:
     clock = SystemClock()
     async with (
-        ActorSystem(clock=clock, chance=SeededRandom(7)) as system,
+        ActorSystem(clock=clock, rng=SeededRandom(7)) as system,
         ActorSystem(clock=HastyClock()) as hasty,
     ):
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
@@ -222,7 +222,7 @@ async def test_whatever_happens_the_caches_become_the_servers_state_and_handlers
         return [(ref, key)]
 
     informer.add_handler("follow", follow)
-    async with Informer(world.client, ConfigMap, clock=HastyClock(), chance=SeededRandom(seed)) as program:
+    async with Informer(world.client, ConfigMap, clock=HastyClock(), rng=SeededRandom(seed)) as program:
         for step in range(150):
             name = chance.choice("abcdefgh")
             with tolerated():

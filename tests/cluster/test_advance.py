@@ -124,7 +124,7 @@ async def test_the_pods_of_a_node_that_is_cut_off_go_when_their_toleration_ends_
         await cluster.fail_node("node-0", "partition")
         await cluster.advance("2m")
         assert (await cluster.client.get("pod", "web")).metadata.deletion_timestamp is not None
-        await cluster.mend_node("node-0", "partition")
+        await cluster.repair_node("node-0", "partition")
         await cluster.advance("3m")
         assert is_node_ready(await cluster.client.get("node", "node-0"))
         assert not await cluster.client.list("pods")

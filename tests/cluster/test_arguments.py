@@ -12,7 +12,7 @@ async def test_a_method_names_the_mistake() -> None:
             (cluster.add_node(3), TypeError, "Cluster.add_node: config: pass KubeletConfig or str, not int"),
             (cluster.kill_node(0), TypeError, "name: pass str, not int"),
             (cluster.kill_node("node0"), KeyError, "no node 'node0' is running"),
-            (cluster.mend_node("node0"), KeyError, "no node 'node0' is running"),
+            (cluster.repair_node("node0"), KeyError, "no node 'node0' is running"),
             (cluster.fail_node("node0", "crash"), ValueError, "one of power, partition, .*, not 'crash'"),
             (cluster.start_component("kubelet"), KeyError, "a component is scheduler or controller-manager"),
             (cluster.stop_component("scheduler"), KeyError, "not among the running components: none"),

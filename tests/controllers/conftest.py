@@ -192,7 +192,7 @@ def virtual(test: Callable[[Cluster], Awaitable[None]]) -> Callable[[], None]:
 @asynccontextmanager
 async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
     chance = SeededRandom(7)
-    async with ActorSystem(clock=clock, chance=chance) as system:
+    async with ActorSystem(clock=clock, rng=chance) as system:
         store = LocalStore(StoreConfig(), clock, chance.fork("store"))
         await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)

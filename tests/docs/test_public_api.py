@@ -171,3 +171,21 @@ def test_a_module_that_has_moved_still_runs_as_a_program(module: str) -> None:
     assert (
         "1 seeds ran, 0 failed" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
     )
+
+
+async def test_renamed_methods_and_arguments_keep_their_earlier_names() -> None:
+    from kube import Cluster, Informer
+    from kube.actors import ActorSystem, Backoff
+    from kube.simulation import Uniform
+    from kube.types import SeededRandom
+
+    rng = SeededRandom(1)
+    assert ActorSystem(chance=rng).chance is ActorSystem(rng=rng).rng is rng
+    assert Uniform(0, 1).draw(chance=SeededRandom(2)) == Uniform(0, 1).draw(SeededRandom(2))
+    assert Backoff(1, 9, jitter=1).delay(1, chance=SeededRandom(2)) == Backoff(1, 9, jitter=1).delay(
+        1, SeededRandom(2)
+    )
+    async with Cluster(nodes=1) as cluster, Informer(cluster.client, "nodes", chance=rng):
+        await cluster.kill_node("node-0", evict=True)
+        await cluster.mend_node("node-0")
+        await cluster.client.wait_for("node/node-0", lambda node: not node.spec.taints)

@@ -41,7 +41,7 @@ QUICK = ElectionConfig(60, 40, 0.1)
 @pytest.fixture
 async def store() -> AsyncIterator[Store]:
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         yield store

@@ -129,7 +129,7 @@ async def api_server() -> AsyncIterator[int]:
 @asynccontextmanager
 async def etcd() -> AsyncIterator[int]:
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         async with EtcdServer(store, clock) as server:

@@ -150,7 +150,7 @@ def test_a_copy_leads_at_once_and_has_the_settings_and_dead_nodes_of_its_origina
             await copy.client.wait_for("pod", "done", lambda pod: pod.spec.node_name, timeout=2)
             assert (await copy.client.get("service", "web")).spec.cluster_ip.startswith("10.0.0.")
             assert list(copy.nodes) == ["node-0"]
-            await copy.mend_node("node-1")
+            await copy.repair_node("node-1")
             assert list(copy.nodes) == ["node-0", "node-1"]
 
     run(main())

@@ -51,7 +51,7 @@ def test_methods_block_and_streams_are_iterators() -> None:
         with pytest.raises(ApiError, match="not found"):
             client.get(Node, "absent")
         server.fail_node("node-0")
-        server.mend_node("node-0")
+        server.repair_node("node-0")
         assert list(server.nodes) == ["node-0"]
 
 

@@ -124,7 +124,7 @@ class ClusterDns(Actor[Any]):
         context = self.context
         forwarder = UpstreamDnsForwarder(self._settings.upstreams, context.clock)
         return DnsQueryResponder(
-            self._zone, forwarder, context.chance.fork("answers"), lambda: not self._unsynced_kinds
+            self._zone, forwarder, context.rng.fork("answers"), lambda: not self._unsynced_kinds
         )
 
     async def on_stop(self) -> None:

@@ -48,7 +48,7 @@ class HostRoutes(Actor[ListWatchResultMessage | _RetryRouteInstall]):
             self.context,
             self._client.transport,
             ListWatchScope(self._client.resource(Node)),
-            Reflector[Node](Indexer(), self.context.chance.fork("nodes")),
+            Reflector[Node](Indexer(), self.context.rng.fork("nodes")),
         )
         self._nodes.start()
 

@@ -15,7 +15,7 @@ from zlib import crc32
 
 from msgspec.structs import replace
 
-from kube.actors.controller import Controller, Message, Synced
+from kube.actors.controller import ControllerActor, Message, Synced
 from kube.actors.informer import Informer, ListWatchScope, Tell
 from kube.actors.network.loopback_ports import (
     ForwardingTarget,
@@ -45,7 +45,7 @@ MAX_ADDRESS_ATTEMPTS: Final = 64
 """The maximum number of addresses to try when a port is in use, for example by another cluster on this host."""
 
 
-class LoadBalancers(Controller):
+class LoadBalancers(ControllerActor):
     """Gives each Service of type LoadBalancer an address. Pass ``nodes=None`` for a cluster without real nodes."""
 
     def __init__(

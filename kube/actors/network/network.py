@@ -64,7 +64,7 @@ class ClusterNetwork:
         self._service_ip = service_ip
         self._service_cidr = service_cidr
         self._upstreams = upstreams
-        number = number or system.chance.fork("host").randint(1, MAX_VNI)
+        number = number or system.rng.fork("host").randint(1, MAX_VNI)
         self._host = TunnelEndpoint(host, number) if host else None
         self._is_lasting = lasting
         self._node_ips = node_ips

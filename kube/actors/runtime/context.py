@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Coroutine, Sequence
 from functools import cached_property
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior
@@ -50,9 +50,12 @@ class Context(Generic[M]):
         return self._turns.causes
 
     @cached_property
-    def chance(self) -> SeededRandom:
+    def rng(self) -> SeededRandom:
         """The actor's own random source. It is determined by the system's seed and the order in which actors start."""
-        return self.system.chance.fork(f"{self.path}#{self._number}")
+        return self.system.rng.fork(f"{self.path}#{self._number}")
+
+    if not TYPE_CHECKING:
+        chance = property(lambda self: self.rng)  # the name in earlier releases
 
     @cached_property
     def log(self) -> Logger:

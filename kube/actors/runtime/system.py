@@ -12,6 +12,7 @@ from kube.actors.runtime.errors import StopTimeoutError
 from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, format_tree
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, Supervision
+from kube.base.aliases import accept_chance_as_rng
 from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
@@ -31,19 +32,20 @@ class ActorSystem:
     `spawn` and `start` create top-level actors. See `Context` for their arguments.
     """
 
+    @accept_chance_as_rng
     def __init__(
         self,
         *,
         clock: Clock | None = None,
-        chance: SeededRandom | None = None,
+        rng: SeededRandom | None = None,
         supervision: Supervision | None = None,
         stopwatch: Callable[[], float] | None = None,
         metrics: Metrics | None = None,
         causes: CauseFactory | None = None,
     ) -> None:
         self.clock: Clock = clock if clock is not None else SystemClock()
-        self.chance = chance if chance is not None else SeededRandom.system()
-        self.jitter = self.chance.fork("supervision")
+        self.rng = self.chance = rng if rng is not None else SeededRandom.system()
+        self.jitter = self.rng.fork("supervision")
         self.metrics = metrics if metrics is not None else Metrics()
         self.causes = causes if causes is not None else CauseFactory()
         require_non_async_function("stopwatch", stopwatch)
@@ -148,5 +150,6 @@ class ActorSystem:
 class _RootBehavior(Behavior[None]):
     """The root of the actor tree. It handles no messages."""
 
+    @accept_chance_as_rng
     def __init__(self, plan: Supervision) -> None:
         self.supervision = plan  # type: ignore[misc]  # overrides a ClassVar per instance

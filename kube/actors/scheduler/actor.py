@@ -138,7 +138,7 @@ class SchedulerActor(Actor[Message]):
         client = TypedClient(self._transport, resources=self._resources)
         self.informers = InformerFactory(context, self._transport, client.resources, detector=self._detector)
         self.core = Scheduler(
-            context.chance,
+            context.rng,
             profiles=self._profiles,
             registry=self._registry,
             client=client,
@@ -154,7 +154,7 @@ class SchedulerActor(Actor[Message]):
         self._broadcaster = EventBroadcaster(
             client,
             context.clock,
-            context.chance,
+            context.rng,
             metrics=context.metrics,
             max_queued=MAX_QUEUED_EVENTS,
         )

@@ -42,7 +42,7 @@ def with_leader_election(
             await system.start(lambda: create_component(transport), name=component)
             return
         candidacy = LeaderElectionSettings(
-            identity=new_leader_election_identity(system.chance.fork("identity")),
+            identity=new_leader_election_identity(system.rng.fork("identity")),
             config=config,
             lease=lease_name or "",
             part=part,

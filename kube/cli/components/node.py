@@ -44,7 +44,7 @@ async def start_node(
 
     Close ``stack`` only after the actor system has stopped.
     """
-    client, rng = TypedClient(transport), system.chance
+    client, rng = TypedClient(transport), system.rng
     api = KubeletApi(client, transport.connection.ca, system.clock, rng.fork("certificates"))
     stack.push_async_callback(api.aclose)
     broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"))

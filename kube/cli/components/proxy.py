@@ -107,7 +107,7 @@ def proxy(  # noqa: PLR0917  # click passes the options as keyword arguments
         network, clock = ProcessNetworkNamespace(), system.clock
         try:
             mode, make = await modes.select_proxier_factory(
-                network, clock, system.chance.fork("proxy"), proxy_mode
+                network, clock, system.rng.fork("proxy"), proxy_mode
             )
         except ProxierError as error:
             raise CommandError(f"--proxy-mode {proxy_mode}: {error}") from None

@@ -85,7 +85,7 @@ class JournaledEtcdStore:
                 from kube.snapshots.store import load_keys  # noqa: PLC0415  # lazy import: only needed to restore data
 
                 load_keys(store.front, state.revision, state.keys, state.leases)
-            system = ActorSystem(clock=clock, chance=rng)
+            system = ActorSystem(clock=clock, rng=rng)
             parts.push_async_callback(system.stop)
             await start_store_member_actors(system, store)
             parts.push_async_callback(self.stop_serving)

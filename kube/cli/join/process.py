@@ -103,7 +103,7 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
         async with ActorSystem(clock=clock, causes=own) as system:
             renewals = await stack.enter_async_context(TaskOwner("node certificate"))
             request = partial(request_certificate, TypedClient(transport), CLIENT, wanted.name)
-            rng = system.chance.fork("node certificate")
+            rng = system.rng.fork("node certificate")
             renewing = run_certificate_rotation_loop(
                 identity.current, request, identity.update_credential, clock=clock, chance=rng
             )

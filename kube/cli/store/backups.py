@@ -138,7 +138,7 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
     guard.start()
     store = LocalStore(StoreConfig(replicas=len(stored.members)), guard, rng, directory=directory)
     try:
-        async with ActorSystem(clock=guard, chance=rng) as system:
+        async with ActorSystem(clock=guard, rng=rng) as system:
             await start_store_member_actors(system, store)
             for piece in encode_backup(await store.state()):
                 yield piece

@@ -330,7 +330,7 @@ class _MemberProcess:
         rng = self._rng.fork("leases")
         store = StandaloneStore(self._config, self._clock, rng, front, network, strict=strict)
         self._parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=self._clock, chance=self._rng)
+        system = ActorSystem(clock=self._clock, rng=self._rng)
         self._parts.push_async_callback(system.stop)
         await system.start(lambda: StoreMember(store, member), name=f"store-{member:x}")
         return store, system

@@ -36,7 +36,7 @@ async def serve_store(flags: dict[str, Any]) -> None:
         directory = _open_directory(flags, rng, parts)
         store = LocalStore(config, guard, rng.fork("store"), directory=directory)
         parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=guard, chance=rng)
+        system = ActorSystem(clock=guard, rng=rng)
         parts.push_async_callback(system.stop)
         await start_store_member_actors(system, store)
         served = await api.serve_store(store, guard, parts)

@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import Any, Final, Generic, Self
 
 from kube.api.resources import Resource
+from kube.base.aliases import accept_chance_as_rng
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.base.chance import SeededRandom
@@ -52,7 +53,7 @@ class SharedInformer(Generic[T]):
         selection: ListWatchScope | None,
         *,
         clock: Clock,
-        chance: SeededRandom,
+        rng: SeededRandom,
         latest: bool = False,
     ) -> None:
         self.has_synced = False
@@ -60,7 +61,7 @@ class SharedInformer(Generic[T]):
         self._transport = transport
         self._clock = clock
         self._indexer: Indexer[T] = Indexer()
-        self._reflector = Reflector(self._indexer, chance, latest=latest)
+        self._reflector = Reflector(self._indexer, rng, latest=latest)
         self._log = get_logger(__name__)
         # Without a selection, a subclass must call `_set_list_watch_scope` before `run`.
         if selection is not None:
@@ -229,6 +230,7 @@ class Informer(SharedInformer[T]):
     block.
     """
 
+    @accept_chance_as_rng
     def __init__(
         self,
         client: TypedClient,
@@ -239,7 +241,7 @@ class Informer(SharedInformer[T]):
         field_selector: Selector = "",
         indexes: Mapping[str, IndexFunction[T]] | None = None,
         clock: Clock | None = None,
-        chance: SeededRandom | None = None,
+        rng: SeededRandom | None = None,
     ) -> None:
         if not hasattr(client, "transport"):
             raise TypeError(f"pass a Client, such as cluster.client, not {type(client).__name__}")
@@ -257,7 +259,7 @@ class Informer(SharedInformer[T]):
             client.transport,
             selection,
             clock=clock if clock is not None else SystemClock(),
-            chance=chance if chance is not None else SeededRandom.system(),
+            rng=rng if rng is not None else SeededRandom.system(),
         )
         for name, function in (indexes or {}).items():
             self.add_index(name, function)

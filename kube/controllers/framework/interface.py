@@ -4,11 +4,12 @@ with a work queue.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Any, Final, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, overload
 
 from msgspec import Struct, field
 
 from kube.apimachinery.errors import ignoring_errors, is_not_found
+from kube.base.aliases import build_renamed_getattr
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
@@ -21,11 +22,11 @@ from kube.client.workqueue import InvalidObjectError, Result
 
 __all__ = [
     "NOT_CACHED",
-    "Controller",
     "Environment",
     "Gather",
     "InvalidObjectError",
     "Keys",
+    "ManagedController",
     "Result",
     "Watch",
     "delete",
@@ -102,7 +103,7 @@ class Environment(Struct, frozen=True, kw_only=True):
     """Returns the seconds since the Unix epoch on the cluster's clock."""
     monotonic: Now
     """Returns the seconds on a monotonic clock, for measuring intervals."""
-    chance: SeededRandom
+    rng: SeededRandom
     """The controller's random number generator."""
     gather: Gather
     """Runs several calls concurrently, and returns their results or exceptions."""
@@ -117,8 +118,11 @@ class Environment(Struct, frozen=True, kw_only=True):
     unhurried: Callable[[Callable[[], Any]], Awaitable[Any]]
     """Runs a long blocking function in a thread, and returns its result."""
 
+    if not TYPE_CHECKING:
+        chance = property(lambda self: self.rng)  # the name in earlier releases
 
-class Controller(Protocol):
+
+class ManagedController(Protocol):
     """A controller that a ``ControllerManager`` runs. It never reconciles the same key concurrently. If
     ``reconcile`` raises, the key is requeued with backoff. A new instance is created after every restart.
 
@@ -167,3 +171,7 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
 def make_filtered_enqueue_handler(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
     """Returns a watch handler that enqueues the changed object's key, but only if ``test(obj)`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()
+
+
+if not TYPE_CHECKING:
+    __getattr__ = build_renamed_getattr(__name__, Controller=ManagedController)

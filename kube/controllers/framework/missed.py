@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kube.api.resources import Resource
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.controllers.framework.interface import Controller, Listers, Result, Watch
+from kube.controllers.framework.interface import Listers, ManagedController, Result, Watch
 
 FAILED_CHANGE_PREFIX: Final = "missed:"
 """If a watch's ``keys`` function raises, the call is retried through a work queue key with this prefix:
@@ -18,7 +18,7 @@ class WatchHandlerRetrier:
     """Wraps a controller, and retries with backoff when one of its ``Watch.keys`` handlers raises."""
 
     def __init__(
-        self, controller: Controller, listers: Listers, enqueue: Callable[[str, float], None]
+        self, controller: ManagedController, listers: Listers, enqueue: Callable[[str, float], None]
     ) -> None:
         self._controller = controller
         self._listers = listers

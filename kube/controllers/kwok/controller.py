@@ -130,7 +130,7 @@ class KwokController:
         self._client = environment.client
         self._resources = environment.client.resources
         self._machines = machines
-        self._conditions = CelEvaluator(environment.now, environment.chance)
+        self._conditions = CelEvaluator(environment.now, environment.rng)
         self._lifecycles: dict[tuple[str, str, str], StageLifecycle] = {}
         self._has_read_stages = False
         self._plans: dict[str, _ScheduledStage] = {}
@@ -139,7 +139,7 @@ class KwokController:
         self._leased: set[str] = set()
         """The nodes whose Leases this controller renews."""
         self._player = StageExecutor(environment, self._node_address)
-        self._usages = ResourceUsageEvaluator(environment.now, environment.chance)
+        self._usages = ResourceUsageEvaluator(environment.now, environment.rng)
 
     def _node_address(self, name: str) -> str:
         node = self._nodes.get_by_key(name)
@@ -381,7 +381,7 @@ class KwokController:
         self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: StageLifecycle
     ) -> Result:
         """Selects the next Stage for each new version of an object, and runs it when it is due."""
-        now, rng = self._environment.now(), self._environment.chance
+        now, rng = self._environment.now(), self._environment.rng
         plan, version = self._plans.get(key), obj.metadata.resource_version
         if plan is not None and plan.version != version:
             plan = None

@@ -14,6 +14,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.aliases import accept_chance_as_rng
 from kube.cri.simulated import annotation_values
 
 
@@ -21,7 +22,8 @@ class Distribution(Struct, frozen=True):
     """The base class of random distributions. ``draw`` never returns a negative value. Times are in seconds."""
 
     @abstractmethod
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Return a random value from this distribution."""
 
 
@@ -36,9 +38,10 @@ class Uniform(Distribution, frozen=True):
     def __post_init__(self) -> None:
         _require_valid_parameters(0 <= self.low <= self.high < float("inf"))
 
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Returns a random value from this distribution."""
-        return chance.uniform(self.low, self.high)
+        return rng.uniform(self.low, self.high)
 
     def __str__(self) -> str:
         return f"{self.low!r}..{self.high!r}"
@@ -57,9 +60,10 @@ class Normal(Distribution, frozen=True):
             isfinite(self.mean) and self.mean >= 0 and isfinite(self.deviation) and self.deviation >= 0
         )
 
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Returns a random value from this distribution."""
-        return max(chance.gauss(self.mean, self.deviation), 0.0)
+        return max(rng.gauss(self.mean, self.deviation), 0.0)
 
     def __str__(self) -> str:
         return f"normal({self.mean!r}, {self.deviation!r})"
@@ -74,9 +78,10 @@ class Exponential(Distribution, frozen=True):
     def __post_init__(self) -> None:
         _require_valid_parameters(0 < self.mean < float("inf"))
 
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Returns a random value from this distribution."""
-        return chance.expovariate(1 / self.mean)
+        return rng.expovariate(1 / self.mean)
 
     def __str__(self) -> str:
         return f"exponential({self.mean!r})"
@@ -93,9 +98,10 @@ class LogNormal(Distribution, frozen=True):
     def __post_init__(self) -> None:
         _require_valid_parameters(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
 
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Returns a random value from this distribution."""
-        return exp(chance.gauss(log(self.median), self.sigma))
+        return exp(rng.gauss(log(self.median), self.sigma))
 
     def __str__(self) -> str:
         return f"lognormal({self.median!r}, {self.sigma!r})"
@@ -111,10 +117,11 @@ class Weighted(Distribution, frozen=True):
         numbers = self.weights.values()
         _require_valid_parameters(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
 
-    def draw(self, chance: random.Random) -> float:
+    @accept_chance_as_rng
+    def draw(self, rng: random.Random) -> float:
         """Returns a random value from this distribution."""
-        (found,) = chance.choices(tuple(self.weights), tuple(self.weights.values()))
-        value: float = draw_if_distribution(found, chance)
+        (found,) = rng.choices(tuple(self.weights), tuple(self.weights.values()))
+        value: float = draw_if_distribution(found, rng)
         return value
 
     def __str__(self) -> str:

@@ -66,7 +66,7 @@ class ClusterObserver:
             cluster.loopback.admin_transport(),
             ListWatchScope(cluster.reader.resource(kind)),
             clock=cluster.system.clock,
-            chance=SeededRandom(0),
+            rng=SeededRandom(0),
         )
 
         def on_change(old: Any, new: Any) -> None:

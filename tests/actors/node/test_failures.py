@@ -74,13 +74,13 @@ async def test_a_power_failure_ends_containers():
         await whole.fail_node("node-0")
         await whole.fail_node("node-0")
         await client.wait_for(Node, "node-0", unready, timeout=300)
-        await whole.mend_node("node-0")
+        await whole.repair_node("node-0")
         assert await measured(whole) == ["node-1"]
-        await whole.mend_node("node-0")
+        await whole.repair_node("node-0")
         await client.wait_for(Node, "node-0", is_node_ready, timeout=300)
         pod = await client.wait_for(Pod, "web", is_pod_ready, timeout=60)
         assert pod.status.container_statuses[0].restart_count == 1
-        await whole.mend_node("node-0")
+        await whole.repair_node("node-0")
         with pytest.raises(KeyError):
             await whole.fail_node("node-7")
 
@@ -90,7 +90,7 @@ async def test_a_slow_node_is_still_slow_after_a_power_failure():
     async with cluster() as whole:
         await whole.fail_node("node-0", "slow", delay=5)
         await whole.fail_node("node-0")
-        await whole.mend_node("node-0")
+        await whole.repair_node("node-0")
         began = whole.system.clock.monotonic()
         await started_pod(whole)
         assert whole.system.clock.monotonic() - began > 5
@@ -103,7 +103,7 @@ async def test_failures_end_with_their_machine():
         await whole.fail_node("node-0")
         await whole.kill_node("node-0")
         await whole.add_node(config)
-        await whole.mend_node("node-0")  # this machine has not failed
+        await whole.repair_node("node-0")  # this machine has not failed
         await whole.fail_node("node-0")
         await whole.client.wait_for(Node, "node-0", unready, timeout=300)
 
@@ -116,7 +116,7 @@ async def test_without_heartbeats_pods_still_start():
         spec = PodSpec(containers=(Container(name="main", image="nginx"),), node_name="node-0")
         await whole.client.create(Pod(metadata=ObjectMeta(name="late", namespace="default"), spec=spec))
         await whole.client.wait_for(Pod, "late", lambda pod: pod.status.phase == "Running", timeout=60)
-        await whole.mend_node("node-0", "heartbeats")
+        await whole.repair_node("node-0", "heartbeats")
         await whole.client.wait_for(Node, "node-0", is_node_ready, timeout=60)
 
 
@@ -151,7 +151,7 @@ async def test_a_deleted_node_that_returns_takes_no_range_of_another():
         await client.create(Node(metadata=ObjectMeta(name="new")))
         found = await client.wait_for(Node, "new", lambda node: bool(node.spec.pod_cidr), timeout=30)
         assert found.spec.pod_cidr == before
-        await whole.mend_node("node-0")
+        await whole.repair_node("node-0")
         returned = await client.wait_for(Node, "node-0", is_node_ready, timeout=60)
         assert returned.spec.pod_cidr not in ("", before)
 
@@ -169,6 +169,6 @@ async def test_the_pods_of_a_killed_node_can_be_evicted_at_once_and_the_node_men
         await whole.kill_node(first, evict=True)
         await client.wait_for(Pod, "db-0", lambda pod: pod.spec.node_name not in ("", first), timeout=5)
         await client.wait_for(Node, first, unready, timeout=300)
-        await whole.mend_node(first)
+        await whole.repair_node(first)
         await client.wait_for(Node, first, lambda node: is_node_ready(node) and not node.spec.taints)
         await started_pod(whole, "again", first)

@@ -36,7 +36,7 @@ def pytest_asyncio_loop_factories(config, item):
 @pytest.fixture
 async def system():
     before = asyncio.all_tasks()
-    system = ActorSystem(chance=SeededRandom(1))
+    system = ActorSystem(rng=SeededRandom(1))
     yield system
     await system.stop()
     left = asyncio.all_tasks() - before - {asyncio.current_task()}

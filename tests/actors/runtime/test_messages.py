@@ -556,11 +556,11 @@ async def test_the_same_seed_gives_the_same_run():
 
         class Drawing(Actor):
             def receive(self, message):
-                drawn.append(self.context.chance.uid())
+                drawn.append(self.context.rng.uid())
                 if message == "fail":
                     raise ValueError("again")
 
-        async with ActorSystem(chance=SeededRandom(seed), clock=FakeClock()) as system:
+        async with ActorSystem(rng=SeededRandom(seed), clock=FakeClock()) as system:
             refs = [system.spawn(Drawing, name=name) for name in "ab"]
             for ref in refs:
                 ref.tell("draw")

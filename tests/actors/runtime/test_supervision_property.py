@@ -70,7 +70,7 @@ async def scenario(strategy, turns, script):
     before = asyncio.all_tasks()
     clock, log, background = FakeClock(), [], []
     plan = Supervision(strategy, max_restarts=10_000, backoff=Backoff(initial=1, cap=1))
-    system = ActorSystem(clock=clock, chance=SeededRandom(1), supervision=plan, stopwatch=clock.monotonic)
+    system = ActorSystem(clock=clock, rng=SeededRandom(1), supervision=plan, stopwatch=clock.monotonic)
 
     async def spin(count):
         for _ in range(count):

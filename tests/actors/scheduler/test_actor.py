@@ -162,7 +162,7 @@ def pod(name, *, cpu="100m", memory="64Mi", **spec):
 async def world():
     clock = SystemClock()
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=clock, chance=SeededRandom(7), supervision=plan) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7), supervision=plan) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)

@@ -33,7 +33,7 @@ class World:
 
     def informer(self, **options) -> Informer[Pod]:
         client = Client(self.api.transport(), resources=self.api.resources)
-        informer = Informer(client, Pod, clock=self.clock, chance=SeededRandom(1), **options)
+        informer = Informer(client, Pod, clock=self.clock, rng=SeededRandom(1), **options)
         informer.add_handler(
             add=lambda new: self.heard.append(("add", new.metadata.name)),
             update=lambda old, new: self.heard.append(

@@ -77,7 +77,7 @@ def make():
             recorder=Recorder(),
             now=clock.now,
             monotonic=clock.monotonic,
-            chance=None,
+            rng=None,
             gather=in_turn,
             enqueue_after=lambda _key, _seconds: None,
             rest=lambda: None,

@@ -30,7 +30,7 @@ async def member() -> AsyncIterator[tuple[LocalStore, str]]:
     async with AsyncExitStack() as parts:
         store = LocalStore(StoreConfig(), clock, random.Random(1))
         parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=clock, chance=SeededRandom(1))
+        system = ActorSystem(clock=clock, rng=SeededRandom(1))
         parts.push_async_callback(system.stop)
         await start_store_member_actors(system, store)
         server = await parts.enter_async_context(EtcdServer(store, clock))

@@ -101,7 +101,7 @@ class World:
     def __init__(self) -> None:
         self.hub = Hub()
         self.guard = StallTolerantClock(SystemClock())
-        self.system = ActorSystem(clock=self.guard, chance=SeededRandom(1))
+        self.system = ActorSystem(clock=self.guard, rng=SeededRandom(1))
         self.stores: dict[int, StandaloneStore] = {}
         self.refs: dict[int, Ref[Any]] = {}
         self.removed: list[int] = []

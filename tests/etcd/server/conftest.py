@@ -53,7 +53,7 @@ async def serve() -> AsyncIterator[Serve]:
             parts.callback(guard.stop)
             local = LocalStore(StoreConfig(replicas=replicas, **store), guard, random.Random(1))
             parts.push_async_callback(local.aclose)
-            system = ActorSystem(clock=guard, chance=SeededRandom(1))
+            system = ActorSystem(clock=guard, rng=SeededRandom(1))
             parts.push_async_callback(system.stop)
             await start_store_member_actors(system, local)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))

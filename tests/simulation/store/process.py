@@ -157,7 +157,7 @@ class Process:
         )
         self._system = ActorSystem(
             clock=self.clock,
-            chance=chance.fork("actors"),
+            rng=chance.fork("actors"),
             supervision=quick,
             stopwatch=asyncio.get_running_loop().time,
         )

@@ -88,7 +88,7 @@ def in_process(replicas: int, *, on_disk: bool = False) -> Open:
     async def opened(servers: Servers) -> AsyncIterator[LocalStore | Administrator]:
         guard = StallTolerantClock(SystemClock())
         guard.start()
-        system = ActorSystem(clock=guard, chance=SeededRandom(1))
+        system = ActorSystem(clock=guard, rng=SeededRandom(1))
         directory = None
         if on_disk:
             directory = open_store(servers.directory / f"data-{next(NUMBERS)}", replicas, SeededRandom(2))

@@ -155,7 +155,7 @@ class World:
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
     clock, table = SystemClock(), build_builtin_resource_table()
-    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
@@ -181,6 +181,6 @@ def clock() -> Clock:
 @pytest.fixture
 async def world(client: Client, clock: Clock) -> AsyncIterator[World]:
     broadcaster = EventBroadcaster(client, clock, SeededRandom(4))
-    async with ActorSystem(clock=clock, chance=SeededRandom(5)) as system:
+    async with ActorSystem(clock=clock, rng=SeededRandom(5)) as system:
         yield World(client, system, clock, broadcaster)
     await broadcaster.aclose()
