@@ -13,7 +13,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Stores
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
-from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, AuthenticationConfiguration
+from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, NO_ONE, AuthenticationConfiguration
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator
@@ -112,13 +112,12 @@ class AuthnAuthzStack:
             *self._external_authenticators(authentication),
             audiences=self.issuer.audiences,
         )
-        anonymous = authentication.configuration.anonymous or ALLOW_ANONYMOUS
         certificates: Authenticator = CertificateAuthenticator(
             get_non_jumping_clock(clock), metrics, features
         )
         if authentication.request_header is not None:
             certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
-        self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
+        self.authenticator = RequestAuthenticator(certificates, bearer)
         self.reviews = build_access_review_handlers(
             self.authorizer, self.policy, self._rule_resolution_error, offload=offload
         ) | build_identity_review_handlers(bearer)
@@ -127,6 +126,22 @@ class AuthnAuthzStack:
         self._api: TypedClient | None = None
         self._lookups: dict[str, CachedObjectReader] = {}
         self._log = get_logger(__name__)
+        self._configure_anonymous_access()
+
+    def _configure_anonymous_access(self) -> None:
+        """Turns anonymous requests off if AlwaysAllow would grant them everything. As in kube-apiserver, this
+        overrides ``--anonymous-auth``, but not an authentication configuration file.
+        """
+        configured = self._authentication.configuration.anonymous
+        anonymous = configured or ALLOW_ANONYMOUS
+        if anonymous is ALLOW_ANONYMOUS and "AlwaysAllow" in self._authorization.modes:
+            anonymous = NO_ONE
+            if configured is not None:
+                self._log.warning(
+                    "anonymous requests are turned off, because the AlwaysAllow authorizer would grant them "
+                    "everything; use another authorizer to allow them"
+                )
+        self.authenticator.set_anonymous_access(anonymous)
 
     def watch_config_files(self, tasks: TaskOwner) -> None:
         """Starts tasks that reload the authentication and authorization configuration files when they change."""
@@ -163,6 +178,7 @@ class AuthnAuthzStack:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
         self.authorizer.authorizers = tuple(self._build_authorizers(found))
         self._authorization = found
+        self._configure_anonymous_access()
 
     def _build_authorizers(self, options: AuthorizationOptions) -> Iterator[Authorizer]:
         yield PrivilegedGroupAuthorizer(MASTERS)

@@ -6,13 +6,16 @@ import pytest
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.access import AuthnAuthzStack
 from kube.apiserver.authentication.configuration import (
     ALLOW_ANONYMOUS,
+    AnonymousAuthConfig,
     AuthenticationConfiguration,
     Issuer,
     JWTAuthenticator,
 )
+from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.options import AuthorizationOptions
@@ -96,3 +99,47 @@ async def test_the_issuers_of_a_changed_file_count_unless_it_changes_anonymous_a
     before = len(server.access._bearer.tokens)
     await server.write(text)
     assert len(server.access._bearer.tokens) == before + more
+
+
+async def accepts_anonymous_requests(access):
+    try:
+        await access.authenticator.authenticate(Credentials(path="/api/v1/secrets"))
+    except ApiError as error:
+        return error.code != 401
+    return True
+
+
+@pytest.mark.parametrize(
+    ("modes", "anonymous", "accepted"),
+    [
+        pytest.param(("Node", "RBAC"), None, True, id="default"),
+        pytest.param(("RBAC", "AlwaysAllow"), None, False, id="always-allow"),
+        pytest.param(("AlwaysAllow",), ALLOW_ANONYMOUS, False, id="flag"),
+        pytest.param(("AlwaysAllow",), AnonymousAuthConfig(enabled=True), True, id="configuration-file"),
+    ],
+)
+async def test_always_allow_turns_anonymous_requests_off_unless_a_file_enables_them(
+    modes, anonymous, accepted
+):
+    access = AuthnAuthzStack(
+        ServerOptions(
+            authentication=AuthenticationOptions(
+                configuration=AuthenticationConfiguration(anonymous=anonymous)
+            ),
+            authorization=AuthorizationOptions(modes=modes),
+        ),
+        service_account_key=generate_token_signing_key(SeededRandom(1)),
+        client=None,
+        clock=FakeClock(),
+        metrics=Metrics(),
+    )
+    assert await accepts_anonymous_requests(access) is accepted
+
+
+async def test_a_reloaded_file_that_adds_always_allow_turns_anonymous_requests_off(tasks, tmp_path):
+    server = Followed(
+        tasks, tmp_path / "file", {"both": AuthorizationOptions(modes=("AlwaysAllow", "AlwaysDeny"))}
+    )
+    assert await accepts_anonymous_requests(server.access)
+    await server.write("both")
+    assert not await accepts_anonymous_requests(server.access)

@@ -24,9 +24,12 @@ class RequestAuthenticator:
         self, *authenticators: Authenticator, anonymous: AnonymousAuthConfig = ALLOW_ANONYMOUS
     ) -> None:
         self._authenticators = authenticators
+        self._log = get_logger(__name__)
+        self.set_anonymous_access(anonymous)
+
+    def set_anonymous_access(self, anonymous: AnonymousAuthConfig) -> None:
         self._anonymous = anonymous.enabled
         self._anonymous_paths = frozenset(condition.path for condition in anonymous.conditions)
-        self._log = get_logger(__name__)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo:
         """Raises ApiError 401 on failure. The reason is logged but not sent to the client."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 from msgspec.structs import replace
 
+from kube.apiserver.authentication.configuration import AnonymousAuthConfig, AnonymousCondition
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.http.tls import create_server_context
@@ -24,6 +25,11 @@ Flags = dict[str, Any]
 
 _NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
 """Without these controllers, a node never becomes Ready and keeps its initial taint."""
+_ANONYMOUS_HEALTH_CHECKS: Final = AnonymousAuthConfig(
+    enabled=True,
+    conditions=tuple(AnonymousCondition(path=path) for path in ("/healthz", "/livez", "/readyz")),
+)
+"""AlwaysAllow turns anonymous requests off, but launchers wait for the server without credentials."""
 
 
 def settings_from_flags(flags: Flags) -> dict[str, Any]:
@@ -42,8 +48,14 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
     settings |= access_settings_from_flags(
         {name: value for name, value in flags.items() if is_access_option(name)}
     )
+    authentication = settings.get("authentication", AuthenticationOptions())
+    configuration = authentication.configuration
+    is_open = "AlwaysAllow" in split_comma_list(flags["authorization_mode"])
+    if is_open and configuration.anonymous is None and authentication.changes is None:
+        configuration = replace(configuration, anonymous=_ANONYMOUS_HEALTH_CHECKS)
     settings["authentication"] = replace(
-        settings.get("authentication", AuthenticationOptions()),
+        authentication,
+        configuration=configuration,
         other_issuers=flags["other_issuers"],
         request_header=_build_request_header_config(flags),
         proxy_client=_load_key_pair_from_flags(flags, "proxy-client-cert-file", "proxy-client-key-file"),

@@ -14,7 +14,7 @@ C = TypeVar("C", bound=Callable[..., Any])
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 
 _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
-    "anonymous-auth": {"type": bool, "help": "Whether requests without credentials are accepted.  [default: true]"},
+    "anonymous-auth": {"type": bool, "help": "Whether requests without credentials are accepted. With the AlwaysAllow authorizer they never are.  [default: true]"},
     "client-ca-file": {"type": _FILE, "help": "More certificate authorities whose client certificates are accepted, PEM."},
     "token-auth-file": {"type": _FILE, "help": 'A CSV file of bearer tokens: token,user,uid,"group1,group2".'},
     "service-account-issuer": {"help": "The issuer in the tokens of service accounts, a URL."},

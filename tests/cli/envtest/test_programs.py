@@ -289,5 +289,8 @@ def test_the_flags_that_a_suite_appends_are_honoured(tmp_path: Path) -> None:
         pod = plane.call("POST", PODS, POD, user="jane")
         assert {"serviceAccountName", "priority"}.isdisjoint(pod["spec"])
         assert plane.call("GET", "/apis/scheduling.k8s.io/v1beta1/podgroups")["items"] == []
+        with closing(plane.connect("")) as anonymous:
+            anonymous.request("GET", "/api/v1/secrets")
+            assert anonymous.getresponse().status == 401
     events = map(json.loads, (tmp_path / "audit.log").read_bytes().splitlines())
     assert {(event["verb"], event["objectRef"]["resource"]) for event in events} == {("create", "pods")}
