@@ -39,3 +39,23 @@ class Backoff(Struct, frozen=True):
         if rng is not None and self.jitter:
             delay *= 1 + self.jitter * rng.random()
         return delay
+
+
+class BackoffState:
+    """Counts retry attempts. Each call to `next` returns a longer delay, until `reset` is called."""
+
+    __slots__ = ("_backoff", "_rng", "attempts")
+
+    def __init__(self, backoff: Backoff, rng: random.Random | None = None) -> None:
+        self._backoff = backoff
+        self._rng = rng
+        self.attempts = 0
+
+    def next(self) -> float:
+        """The seconds to wait before the next attempt."""
+        delay = self._backoff.delay(self.attempts, self._rng)
+        self.attempts += 1
+        return delay
+
+    def reset(self) -> None:
+        self.attempts = 0
