@@ -1,4 +1,4 @@
-"""The limits and timeouts of an API server, named after kube-apiserver's flags."""
+"""The limits, timeouts and allowed origins of an API server, named after kube-apiserver's flags."""
 
 from typing import Final
 
@@ -8,7 +8,7 @@ from kube.api.resources.builtin import EVENT_TTL
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
-    """The API server's limits and timeouts, named after kube-apiserver's flags. An invalid value raises a
+    """The API server's limits, timeouts and allowed origins, named after kube-apiserver's flags. An invalid value raises a
     ValueError that names the flag.
     """
 
@@ -30,6 +30,8 @@ class Tuning(Struct, frozen=True, kw_only=True):
     """The seconds for which Events are kept, or 0 to keep them until they are deleted."""
     service_node_port_range: tuple[int, int] = (30000, 32767)
     """The first and last port that can be allocated as a NodePort."""
+    cors_allowed_origins: tuple[str, ...] = ()
+    """Regular expressions for the origins of the web pages that may call the API, such as ``//localhost(:|$)``."""
 
     def __post_init__(self) -> None:
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
@@ -46,6 +48,10 @@ class Tuning(Struct, frozen=True, kw_only=True):
         first, last = self.service_node_port_range
         if not 0 < first <= last <= 65535:
             raise ValueError(f"--service-node-port-range: {first}-{last} is not a range of ports")
+        if self.cors_allowed_origins:
+            from kube.apiserver.http.cors import CorsPolicy  # noqa: PLC0415  # lazy import: imports RE2
+
+            CorsPolicy(self.cors_allowed_origins)
 
     @property
     def total_inflight_limit(self) -> int:

@@ -9,9 +9,11 @@ import errno
 import socket
 import ssl
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 from kube.base import descriptors
+from kube.base.checkpoints import checkpoint
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
@@ -35,6 +37,13 @@ _REJECTED_CERT_ADVICE: Final = (
 """The advice to log when a client certificate is rejected. The client itself gets no 401 response, because
 Python's ssl module aborts the handshake.
 """
+
+_PLAIN_HTTP_STARTS: Final = (b"GET /", b"HEAD ", b"POST ", b"PUT /", b"OPTIO", b"PATCH", b"DELET")
+_PLAIN_HTTP_RESPONSE: Final = (
+    b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
+)
+"""The response of Go's server."""
+_PEEK_INTERVAL_SECONDS: Final = 0.005
 
 log = get_logger(__name__)
 
@@ -157,8 +166,12 @@ class ConnectionAcceptor:
     async def _start_accepted_connection(
         self, listener: _AcceptTrackingSocket, connected: socket.socket, client: Any
     ) -> None:
-        listener.accepted.pop(connected, None)
         loop = asyncio.get_running_loop()
+        is_answered = bool(self._options) and await self._answer_plain_http(connected)
+        listener.accepted.pop(connected, None)
+        if is_answered:
+            connected.close()
+            return
         try:
             await loop.connect_accepted_socket(self._protocol_factory, connected, **self._options)
         except OSError as error:
@@ -171,8 +184,45 @@ class ConnectionAcceptor:
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))
 
+    async def _answer_plain_http(self, connected: socket.socket) -> bool:
+        """Responds with 400 if the client speaks HTTP to this TLS port. Returns False if the TLS handshake should
+        begin, and True if the connection should be closed.
+        """
+        loop = asyncio.get_running_loop()
+        connected.setblocking(False)
+        try:
+            async with asyncio.timeout(self._options["ssl_handshake_timeout"]):
+                if await _peek(connected, 5) not in _PLAIN_HTTP_STARTS:
+                    return False
+                await loop.sock_sendall(connected, _PLAIN_HTTP_RESPONSE)
+                connected.shutdown(socket.SHUT_WR)
+                # Closing with unread data would reset the connection, and the client could lose the response.
+                while await loop.sock_recv(connected, 1 << 16):
+                    await checkpoint()
+        except OSError as error:  # includes TimeoutError
+            log.debug("connection ended before a TLS handshake", error=str(error))
+        return True
+
     def _log_throttled_warning(self, what: str, **fields: str) -> None:
         now = asyncio.get_running_loop().time()
         if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
             self._last_warned[what] = now
             log.warning(what, **fields)
+
+
+async def _peek(connected: socket.socket, size: int) -> bytes:
+    """Waits for data, and returns up to ``size`` bytes without consuming them."""
+    loop, readable = asyncio.get_running_loop(), asyncio.Event()
+    while True:
+        with suppress(BlockingIOError):
+            return connected.recv(size, socket.MSG_PEEK)
+        try:
+            loop.add_reader(connected.fileno(), readable.set)
+        except NotImplementedError:  # the default event loop on Windows
+            await asyncio.sleep(_PEEK_INTERVAL_SECONDS)
+            continue
+        try:
+            await readable.wait()
+        finally:
+            loop.remove_reader(connected.fileno())
+        readable.clear()

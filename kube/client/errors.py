@@ -6,7 +6,7 @@ so one handler covers both.
 
 from pathlib import Path
 
-from kube.apimachinery.errors import SERVICE_UNAVAILABLE, ApiError
+from kube.apimachinery.errors import INTERNAL_ERROR, SERVICE_UNAVAILABLE, ApiError
 from kube.base.errors import PicklableError
 
 
@@ -30,14 +30,24 @@ class ClientClosedError(ConnectionFailedError):
         super().__init__("the client is closed, or its cluster has stopped: use it inside the with block")
 
 
+class UnreadableWatchError(ApiError):
+    """The client can't decode an event of a watch, so watching again from the same version would fail too."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(500, INTERNAL_ERROR, message)
+
+
 class WatchFellBehindError(PicklableError):
     """The reader of a watch was too slow: its buffer was full, and later events were lost.
 
-    A new watch from ``resource_version`` continues without a gap.
+    Only a watch with an explicit ``buffer`` raises it. A new watch from ``resource_version`` continues without a gap.
     """
 
     def __init__(self, resource_version: str) -> None:
-        super().__init__(f"the watch fell behind after resource version {resource_version or 'at its start'}")
+        super().__init__(
+            f"the watch fell behind after resource version {resource_version or 'at its start'}: "
+            "without the argument buffer, a watch waits for its reader"
+        )
         self.resource_version = resource_version
 
 

@@ -5,7 +5,7 @@ A transport works in process (``kube.apiserver.local``), where objects are passe
 ``kube.apimachinery.errors.ApiError`` with the server's Status.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Generic, Literal, Protocol, TypeVar
 
 from msgspec import Struct
@@ -67,6 +67,32 @@ class RequestOptions(Struct, frozen=True, kw_only=True):
 NO_OPTIONS = RequestOptions()
 
 
+class WatchFlow:
+    """Lets the receiver of a watch stop its events without losing any. A paused watch only remembers its position
+    in the server's history, and fails with 410 if that position is compacted before it resumes.
+
+    Events that are already on their way may still arrive after ``pause``.
+    """
+
+    __slots__ = ("is_paused", "on_resume")
+
+    def __init__(self) -> None:
+        self.is_paused = False
+        self.on_resume: Callable[[], object] | None = None
+        """Set by the sender when it stops. A sender that ends must clear it: the garbage collector can't see a
+        reference cycle through a Request.
+        """
+
+    def pause(self) -> None:
+        self.is_paused = True
+
+    def resume(self) -> None:
+        self.is_paused = False
+        resume, self.on_resume = self.on_resume, None
+        if resume is not None:
+            resume()
+
+
 class Request(Struct, frozen=True, kw_only=True, gc=False):
     """An API request. ``body`` is an object of the resource or subresource, or a :class:`Patch`."""
 
@@ -83,6 +109,8 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     """
     warnings: list[str] | None = None
     """A list to which ``Transport.call`` adds the server's warnings."""
+    flow: WatchFlow | None = None
+    """The flow control of a watch, if its receiver can pause it."""
 
 
 class ObjectList(Struct, Generic[T], frozen=True):

@@ -13,48 +13,15 @@ from msgspec.structs import replace
 
 from kube.api.resources import Resource
 from kube.apimachinery import fields
-from kube.apimachinery.errors import ApiError, is_resource_version_too_old
-from kube.base.backoff import Backoff, BackoffState
-from kube.base.logging import get_logger
-from kube.client.errors import ClientClosedError, WatchFellBehindError
+from kube.apimachinery.errors import ApiError
+from kube.client.errors import WatchFellBehindError
 from kube.client.interface import Request, RequestOptions
 from kube.client.typed import TypedClient, build_request_options
 from kube.client.watch import Watch
+from kube.client.watch_retrier import WatchRetrier
 
-REWATCH_BACKOFF: Final = Backoff(0.1, 2.0)
-"""The backoff after a failed request, or after a watch that ended without any event."""
 WATCH_SECONDS: Final = 60
 """The watch timeout, which bounds how long a dead connection can go unnoticed."""
-
-
-class WatchRetrier:
-    """Decides which failed list and watch requests are retried, and backs off between attempts."""
-
-    def __init__(self) -> None:
-        self.failure: ApiError | None = None
-        """The last error, which is cleared when the server accepts a watch again."""
-        self._pauses = BackoffState(REWATCH_BACKOFF)
-
-    def raise_unless_retryable(self, error: ApiError | WatchFellBehindError) -> None:
-        """Raises the error unless a retry may succeed."""
-        if isinstance(error, WatchFellBehindError) or is_resource_version_too_old(error):
-            return
-        is_transient = error.code == 429 or error.code >= 500
-        # After an outage, also retry 401, 403 and 404. A restarted server returns them until it has loaded
-        # its roles and CRDs.
-        is_starting = self.failure is not None and error.code in (401, 403, 404)
-        if isinstance(error, ClientClosedError) or not (is_transient or is_starting):
-            raise error
-        if self.failure is None:
-            get_logger(__name__).warning("request failed while waiting, retrying", error=str(error))
-        self.failure = error
-
-    async def back_off(self, *, saw_event: bool) -> None:
-        if saw_event and self.failure is None:
-            self._pauses.reset()
-        else:
-            asked = 0 if self.failure is None else self.failure.retry_after_seconds
-            await asyncio.sleep(max(self._pauses.next(), asked))
 
 
 async def watch_object_states(

@@ -6,12 +6,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from types import TracebackType
 from typing import Any, Final, Generic, Self, TypeVar
 
+from msgspec.structs import replace
+
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.client.errors import WatchFellBehindError
-from kube.client.interface import Request, Transport, WatchHandle
+from kube.client.interface import Request, Transport, WatchFlow, WatchHandle
 from kube.client.keys import HasMetadata
 
 T = TypeVar("T", bound=HasMetadata)
@@ -26,30 +28,35 @@ class Watch(Generic[T]):
     Use ``async with`` to open and close the stream. Otherwise it opens on the first read, and ``aclose``
     closes it.
 
-    Iteration ends:
+    By default, a watch delivers every event for as long as the cluster has the history. It pauses while its
+    reader is behind, and resumes after the server has closed the stream or the connection has broken. Iteration
+    ends when the client shuts down, or with an ApiError that names the remedy: 410 if the history is gone, or a
+    permanent error such as 403.
 
-    - normally, when the watch times out or the client shuts down
-    - with ApiError if the stream breaks (410 if the version was compacted)
-    - with WatchFellBehindError, after the buffered events, if the reader falls behind by about ``buffer``
-      events or 32 MiB
+    With ``timeout_seconds`` or ``buffer``, a watch is a single request. It also ends normally when the server closes
+    the stream, and with ApiError if the stream breaks. With ``buffer``, it raises WatchFellBehindError after the
+    buffered events if the reader falls behind by about that many events, or by 32 MiB.
     """
 
     def __init__(
         self,
         transport: Transport,
         request: Request | Callable[[], Awaitable[Request]],
-        buffer: int = DEFAULT_BUFFER,
+        buffer: int | None = DEFAULT_BUFFER,
         resource_version: str = "",
     ) -> None:
-        """``request`` may be an async function that returns the request, for kinds that need API discovery first."""
-        if buffer < 1:
+        """``request`` may be an async function that returns the request, for kinds that need API discovery first. If
+        ``buffer`` is None, the stream is paused while the reader is behind.
+        """
+        if buffer is not None and buffer < 1:
             raise ValueError(f"the buffer must hold at least one event, not {buffer}")
         self.resource_version = (
             resource_version if callable(request) else request.options.resource_version or ""
         )
         self._transport = transport
         self._request = request
-        self._limit = buffer
+        self._limit = buffer or DEFAULT_BUFFER
+        self._flow = WatchFlow() if buffer is None else None
         self._events: deque[WatchEvent[T]] = deque()
         self._bytes = QueueByteLimitTracker(estimate_size_bytes)
         self._handle: WatchHandle | None = None
@@ -62,7 +69,7 @@ class Watch(Generic[T]):
         """Returns when the server has accepted the watch, and raises ApiError if it has not."""
         if self._handle is None and not self._ended:
             request = await self._request() if callable(self._request) else self._request
-            handle = await self._transport.watch(request, self)
+            handle = await self._transport.watch(replace(request, flow=self._flow), self)
             self._handle = handle
             if self.ended:
                 handle.cancel()
@@ -100,6 +107,8 @@ class Watch(Generic[T]):
             await self._wait_for_events()
         event = self._events.popleft()
         self.resource_version = event.object.metadata.resource_version
+        if self._flow is not None and not self._events:
+            self._flow.resume()
         return event
 
     def _raise_end_of_stream(self) -> None:
@@ -130,7 +139,11 @@ class Watch(Generic[T]):
         if self._ended:
             return False
         waiting = len(self._events)
-        if waiting >= self._limit or self._bytes.add_items_and_check_over_limit(waiting, events):
+        is_full = self._bytes.add_items_and_check_over_limit(waiting, events) or waiting >= self._limit
+        if self._flow is not None:
+            if is_full or len(events) >= self._limit:
+                self._flow.pause()
+        elif is_full:
             self._ended = self._fell_behind = True
             return False
         self._events.extend(events)

@@ -24,6 +24,7 @@ from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomResourceTracker
+from kube.client.errors import ClientClosedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
 from kube.client.kinds import Kind, T
@@ -31,11 +32,12 @@ from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
-from kube.client.watch import DEFAULT_BUFFER, Watch
+from kube.client.watch import Watch
 from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
+from kube.sdk.watch import ResumingWatch
 
 if TYPE_CHECKING:
     from kube.sdk import waits
@@ -93,6 +95,7 @@ class Client(ObjectClient):
         )
         self._local_streams = streams
         self._documents = documents or {}
+        self._is_closed = False
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
@@ -128,6 +131,7 @@ class Client(ObjectClient):
 
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
+        self._is_closed = True
         await self.transport.aclose()
 
     async def __aenter__(self) -> Self:
@@ -163,10 +167,11 @@ class Client(ObjectClient):
         timeout_seconds: int | None = None,
         bookmarks: bool = False,
         send_initial_events: bool | None = None,
-        buffer: int = DEFAULT_BUFFER,
+        buffer: int | None = None,
     ) -> Watch[T]:
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
-        ADDED events. See :class:`ClientWatch`.
+        ADDED events. The watch resumes by itself unless it has ``timeout_seconds`` or ``buffer``. See
+        :class:`ClientWatch`.
         """
         options = build_request_options(
             label_selector=label_selector,
@@ -179,9 +184,13 @@ class Client(ObjectClient):
         )
 
         async def build_request() -> Request:
+            if self._is_closed:
+                raise ClientClosedError
             resource = await self.discover(kind)
             return Request(verb="watch", resource=resource, namespace=namespace or "", options=options)
 
+        if buffer is None and timeout_seconds is None:
+            return ResumingWatch(self.transport, build_request, options)
         return Watch(self.transport, build_request, buffer, resource_version or "")
 
     @overload

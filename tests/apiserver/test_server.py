@@ -458,15 +458,24 @@ async def test_a_stream_is_open_until_its_source_ends_it(serve):
     assert not ticker.is_lost
 
 
-async def test_streams_are_not_for_http_1_0(serve):
-    ticker = Ticker()
+@pytest.mark.parametrize("is_generator", [False, True], ids=["watch", "log"])
+async def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_the_connection(serve, is_generator):
+    class Source(Ticker):
+        def on_opened(self, writer, finish):
+            writer.write(b"onetwo")
+            finish()
+
+    async def pieces():
+        yield b"one"
+        yield b"two"
 
     async def stream(request):
-        return HttpStream(ticker)
+        return HttpResponse(200, pieces()) if is_generator else HttpStream(Source())
 
-    answer = await raw(await serve(stream), b"GET / HTTP/1.0\r\nHost: x\r\n\r\n")
-    assert answer.startswith(b"HTTP/1.1 505")
-    assert ticker.is_lost
+    head, _, body = (await raw(await serve(stream), b"GET / HTTP/1.0\r\n\r\n")).partition(b"\r\n\r\n")
+    assert head.startswith(b"HTTP/1.1 200")
+    assert b"Transfer-Encoding" not in head
+    assert body == b"onetwo"
 
 
 async def test_a_stalled_client_is_noticed_and_harms_nobody(serve):

@@ -237,8 +237,8 @@ async def test_watch_gives_events_until_its_block_is_left(client, api):
     assert api.watchers == []
 
 
-async def test_a_watch_ends_when_the_server_ends_it(client, api):
-    async with client.watch(Pod) as events:
+async def test_a_watch_with_a_timeout_ends_when_the_server_ends_it(client, api):
+    async with client.watch(Pod, timeout_seconds=60) as events:
         api.put(pod("a"))
         api.close_watches()
         assert [event.object.metadata.name async for event in events] == ["a"]

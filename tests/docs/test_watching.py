@@ -8,15 +8,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from contextlib import aclosing
 from pathlib import Path
 
 import pytest
 
-from kube import Client, Cluster, write_kubeconfig
+from kube import Cluster, write_kubeconfig
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage import watch_cache
 from tests.dashboard.browser import chromium, programs
 from tests.docs.test_documents import blocks, commands
 from tests.e2e.harness import REPOSITORY, missing
@@ -76,34 +74,6 @@ async def test_the_commands_print_what_the_page_shows(cluster, tmp_path):
         if "Bookmarks=true" in command:
             lines.append(r'(?:{"type":"BOOKMARK".*\n)*')  # a timer sends more
         assert re.fullmatch(gap + gap.join(lines) + gap, printed), f"{command}\n{printed}"
-
-
-async def test_the_python_loop_outlives_a_slow_reader_and_410(cluster, tmp_path, monkeypatch):
-    page = {}
-    exec(code("python").replace("asyncio.run(main())", ""), page)
-    async with (
-        Client.from_kubeconfig(tmp_path / ".kube/kube-actors.yaml") as remote,
-        aclosing(page["follow"](remote, "app=web")) as states,
-    ):
-        assert await anext(states) == set()
-        wanted = {f"early-{number}" for number in range(3)}
-        for limit in ("MIN_HISTORY", "MAX_HISTORY"):
-            monkeypatch.setattr(watch_cache, limit, 1)
-        for name in wanted:
-            await cluster.client.create(web(name))
-        await cluster.client.list(ConfigMap)  # waits until the cache has the last change
-        await compact(cluster)
-        assert await anext(states) == wanted  # all at once, so from a new list
-    monkeypatch.undo()
-
-    async with aclosing(page["follow"](cluster.client, "app=web")) as states:
-        await anext(states)
-        await cluster.client.delete(ConfigMap, wanted.pop())
-        assert await anext(states) == wanted
-        for number in range(1100):  # more than the watch buffers
-            wanted.add((await cluster.client.create(web(f"late-{number}"))).metadata.name)
-        while await anext(states) != wanted:
-            pass
 
 
 async def test_the_browser_gets_a_streaming_list_and_resumes(cluster, tmp_path):

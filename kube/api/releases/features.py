@@ -21,6 +21,8 @@ from kube.base.version import KUBERNETES_VERSIONS
 
 GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
 POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
+UPSTREAM_WATCH_COMPRESSION: Final = "WatchListCompression=true"
+"""Among the enabled features only if the user has turned on that gate by name."""
 _STAGE_SWITCHES: Final = {"AllAlpha": "alpha", "AllBeta": "beta"}
 """These gates switch all alpha or all beta gates at once. A gate's own setting takes precedence."""
 _DEPENDENCIES: Final = {
@@ -132,6 +134,8 @@ def resolve_features(
         if chosen
         else defaults
     )
+    if gates and gates.get("WatchListCompression"):
+        found = EnabledFeatureGates({*found, UPSTREAM_WATCH_COMPRESSION})
     if "AuthorizeNodeWithSelectors" in found and "AuthorizeWithSelectors" not in found:
         raise ValueError(
             "AuthorizeNodeWithSelectors feature requires AuthorizeWithSelectors feature to be enabled"

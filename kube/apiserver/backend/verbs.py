@@ -173,6 +173,7 @@ class VerbDispatcher:
             resource_version=asked.resource_version or "",
             send_initial_events=asked.send_initial_events,
             bookmarks=asked.allow_watch_bookmarks,
+            flow=request.flow,
         )
         watch = ConvertingWatch(sink, None if target.is_stored_version else target.event_in_served_version)
         try:

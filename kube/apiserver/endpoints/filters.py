@@ -67,8 +67,10 @@ if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor
     from kube.apiserver.endpoints import cbor
     from kube.apiserver.flowcontrol import max_in_flight
+    from kube.apiserver.http import cors
 else:
     cbor = LazyModule("kube.apiserver.endpoints.cbor")
+    cors = LazyModule("kube.apiserver.http.cors")
     max_in_flight = LazyModule("kube.apiserver.flowcontrol.max_in_flight")
 
 REQUEST_TIMEOUT: Final = 60.0
@@ -83,7 +85,6 @@ timeout already limits them.
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that are exempt from priority and fairness, because their requests can stay open indefinitely."""
 _PANIC_MESSAGE: Final = "This request caused apiserver to panic. Look in the logs for details."
-_LOOPBACK: Final = ("127.0.0.1", "::1")
 _NO_CREDENTIAL_HINT: Final = StatusCause(
     reason="NoCredential",
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
@@ -185,6 +186,9 @@ class FilterChain:
             self._respond_in_cbor if has_cbor else None,
             self._convert_errors_to_responses,
             self._apply_timeout,
+            partial(_apply_cors, cors.CorsPolicy(origins))
+            if (origins := tuning.cors_allowed_origins)
+            else None,
             self._authenticate,
             None if auditor is None else partial(_begin_audit_record, auditor),
             self._apply_impersonation,
@@ -294,7 +298,7 @@ class FilterChain:
         try:
             return await inner(replace(exchange, user=user))
         except AuthorizationDeniedError as error:
-            if user.username == ANONYMOUS and request.remote in _LOOPBACK:
+            if user.username == ANONYMOUS and request.is_from_loopback:
                 # The message must match upstream's exactly, so put the hint in the details.
                 error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
             raise
@@ -399,6 +403,14 @@ class FilterChain:
             self._metrics.record_deprecated_use(route.resource, info.subresource)
         request.served = True
         return await self._resources.handle(request, info, route, user, exchange.warnings)
+
+
+async def _apply_cors(policy: "cors.CorsPolicy", inner: Inner, exchange: RequestState) -> HandlerResponse:
+    headers = policy.response_headers(exchange.request.header("Origin"))
+    exchange.headers.extend(headers)
+    if headers and exchange.request.method == "OPTIONS":  # a preflight request has no credentials
+        return HttpResponse(204, content_type="")
+    return await inner(exchange)
 
 
 async def _prevent_compression(inner: Inner, exchange: RequestState) -> HandlerResponse:

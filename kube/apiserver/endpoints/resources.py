@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api import protobuf
-from kube.api.releases.features import LATEST, EnabledFeatureGates
+from kube.api.releases.features import LATEST, UPSTREAM_WATCH_COMPRESSION, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
@@ -21,7 +21,7 @@ from kube.apiserver.endpoints.options import field_manager_from_user_agent, pars
 from kube.apiserver.endpoints.pods.connections import PodConnectHandler
 from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute
 from kube.apiserver.endpoints.tables import parse_include_object, sort_for_table
-from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
+from kube.apiserver.endpoints.watch import Compression, WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.http.compression import GZIP_HEADERS, accepts_gzip
 from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, HttpStream
 from kube.apiserver.registry.rest import ObjectResult, Result
@@ -184,17 +184,16 @@ class ResourceRequestHandler:
         options = parse_options("watch", request.query, self._features)
         # Validate the resourceVersion before the stream starts, while an error can still be an HTTP status.
         parse_watch_or_get_revision(options.resource_version or "")
-        is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
-        may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
-        gzipped = may_compress and accepts_gzip(request.header("Accept-Encoding"))
+        compression = "" if websocket else self._choose_watch_compression(request, options)
         tracer = self._tracer if request.header(TRACED_EVENTS_HEADER) else None
         frames = WatchFrameEncoder(
             form,
             route.resource,
             include,
             self._clock.now,
-            chunked=not websocket,
-            gzipped=gzipped,
+            chunked=not websocket and not request.is_http_1_0,
+            websocket=websocket,
+            compression=compression,
             tracer=tracer,
             transcode=request.transcode if form.media == "json" else None,
         )
@@ -202,7 +201,7 @@ class ResourceRequestHandler:
         try:
             stream.on_watch_started(
                 await self._backend.watch(
-                    _build_backend_request(info, route, options, None),
+                    replace(_build_backend_request(info, route, options, None), flow=stream.flow),
                     user,
                     stream,
                     is_permitted=True,
@@ -214,7 +213,25 @@ class ResourceRequestHandler:
                 raise
             stream.closed(error)
         content_type = f"{form.content_type};stream=watch" if form.media == "protobuf" else form.content_type
-        return HttpStream(stream, content_type, websocket=websocket, headers=GZIP_HEADERS if gzipped else ())
+        return HttpStream(
+            stream, content_type, websocket=websocket, headers=GZIP_HEADERS if compression else ()
+        )
+
+    def _choose_watch_compression(self, request: HttpRequest, options: RequestOptions) -> Compression:
+        """Only streaming lists are compressed. Kubernetes sends a gzip member for each write, but many clients
+        silently stop after the first member, so that framing must be asked for by naming the gate.
+        """
+        if not (
+            options.send_initial_events
+            and options.allow_watch_bookmarks
+            and "WatchListCompression" in self._features
+            and accepts_gzip(request.header("Accept-Encoding"))
+            and not request.is_http_1_0
+        ):
+            return ""
+        if UPSTREAM_WATCH_COMPRESSION in self._features:
+            return "members"
+        return "" if request.is_from_loopback else "stream"
 
     async def _read_delete_options(self, request: HttpRequest, options: RequestOptions) -> RequestOptions:
         """Reads DeleteOptions from the request body. If present, they replace the query's options."""

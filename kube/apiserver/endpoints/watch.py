@@ -2,9 +2,8 @@
 events in batches.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/watch.go. Each event is encoded once per
-representation, when the first stream writes it. A stream with a slow client only queues references to shared
-events, and is closed when they exceed a count or size limit. Watch timeouts are handled in
-`kube.apiserver.backend.watch`.
+representation, when the first stream writes it. A stream with a slow client pauses its watch, which then keeps
+only a position in the shared history. Watch timeouts are handled in `kube.apiserver.backend.watch`.
 """
 
 import asyncio
@@ -12,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from sys import intern
 from time import perf_counter
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import Raw, Struct
 
@@ -23,21 +22,26 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints.encoding import cached_protobuf_message
 from kube.apiserver.endpoints.negotiation import ResponseRepresentation
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata
-from kube.apiserver.http.compression import compress_as_gzip_member
+from kube.apiserver.http.compression import GzipEnvelope, compress_as_gzip_member, deflate_and_flush
 from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
 from kube.apiserver.storage.interface import StoredEvent
-from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cause import Tracer
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
-from kube.client.interface import Request, WatchHandle
+from kube.client.interface import Request, WatchFlow, WatchHandle
 
-MAX_PENDING: Final = 10_000
-"""The maximum number of events queued for a slow client, not counting the initial state."""
+Compression = Literal["", "stream", "members"]
+"""No compression, one gzip stream that is flushed after each write, or a gzip member for each write."""
+
+MAX_BACKLOG_BYTES: Final = 1 << 20
+"""A watch is paused when the events that wait for its client exceed this size. Streams share these events."""
 _LOG: Final = get_logger(__name__)
-_MAX_WRITE_BYTES: Final = 256 * 1024
-"""The maximum bytes per write. Remaining events are written in a later event loop iteration."""
+_MAX_WRITE_BYTES: Final = 32 * 1024
+"""The maximum bytes per write. A stalled client's connection buffers a few of these."""
+_MAX_FLUSH_BYTES: Final = 256 * 1024
+"""After a stream has written this many bytes, it continues in a later event loop iteration."""
+_MAX_SHARED_BATCHES: Final = 64
 _TIME_SLICE_SECONDS: Final = 0.001
 _TIME_SLICE_PER_EVENT: Final = 0.00002
 """Each queued event extends the time slice for flushing by this many seconds, so that a stream with a backlog
@@ -61,6 +65,8 @@ class _EncodedEventBatch(Struct, frozen=True):
     events: list[StoredEvent]
     messages: Sequence[bytes]
     is_full: bool
+    uncompressed: bytes = b""
+    """The content of a batch in a gzip stream, for the stream's checksum."""
 
 
 def _encode_json_event(event: StoredEvent) -> bytes:
@@ -106,21 +112,23 @@ class WatchFrameEncoder:
         now: Callable[[], float],
         *,
         chunked: bool,
-        gzipped: bool = False,
+        websocket: bool = False,
+        compression: Compression = "",
         tracer: Tracer | None = None,
         transcode: Callable[[bytes], bytes] | None = None,
     ) -> None:
         """`resource` is the watched resource.
 
         - `now` is used to compute the ages shown in Tables.
-        - `chunked` is true for an HTTP body and false for a WebSocket.
-        - `gzipped` compresses each write.
+        - `chunked` is false for a WebSocket and for HTTP/1.0.
+        - `compression` needs `chunked`.
         - `tracer` adds the trace context to plain JSON events.
         - `transcode` converts each JSON event to another format.
         """
-        self._chunked = chunked
-        self._gzipped = gzipped
-        wrapped = chunked and not gzipped
+        self.is_websocket = websocket
+        self._compression = compression
+        self._envelope = GzipEnvelope() if compression == "stream" else None
+        wrapped = chunked and not compression
         wrap: Callable[[bytes], bytes] = encode_chunk if wrapped else bytes
         self._wrap = wrap if transcode is None else lambda frame: wrap(transcode(frame))
         self._first = False
@@ -143,35 +151,60 @@ class WatchFrameEncoder:
         else:
             kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
         self._key = intern(f"{kind} {wrapped} {transcode is None}")
-        self.shared = self._key if chunked and not self._first else None
-        """The cache key for sharing encoded events with other watches of the same format. None disables sharing."""
+        self._batch_key = intern(f"{self._key} {websocket} {compression}")
+        self.shared = None if self._first else self._batch_key
+        """The cache key for sharing encoded batches with other watches of the same format. None disables sharing."""
 
     def encode_batch(self, events: list[StoredEvent]) -> _EncodedEventBatch:
-        """Encodes as many leading events as fit in one write, but at least one."""
+        """Encodes as many leading events as fit in one write, but at least one. A larger event is a batch of its
+        own, so that no stream copies it.
+        """
         frames: list[bytes] = []
         size = 0
         for event in events:
-            frames.append(self._encode_frame(event))
-            size += len(frames[-1])
-            if size >= _MAX_WRITE_BYTES:
+            frame = self._encode_frame(event)
+            size += len(frame)
+            if frames and size > _MAX_WRITE_BYTES:
                 break
-        messages = [self._compress_if_needed(b"".join(frames))] if self._chunked else frames
-        return _EncodedEventBatch(events[: len(frames)], messages, size >= _MAX_WRITE_BYTES)
+            frames.append(frame)
+        taken, is_full = events[: len(frames)], len(frames) < len(events)
+        if self.is_websocket:
+            return _EncodedEventBatch(taken, frames, is_full)
+        data = b"".join(frames)
+        return _EncodedEventBatch(
+            taken, [self._compress_if_needed(data)], is_full, b"" if self._envelope is None else data
+        )
 
     def _encode_frame(self, event: StoredEvent) -> bytes:
         if self._first:
-            self._first, self.shared = False, self._key if self._chunked else None
+            self._first, self.shared = False, self._batch_key
             return self._wrap(self._encode_table_event(event, columns=True))
         return event.get_or_compute(self._key, self._make)
 
-    def encode_error(self, error: ApiError) -> bytes:
-        return self._compress_if_needed(self._wrap(self._line("ERROR", encode(error.to_status()))))
+    def encode_start(self) -> list[bytes]:
+        """Returns the messages that precede the first event."""
+        return [] if self._envelope is None else [encode_chunk(self._envelope.HEADER)]
+
+    def record_sent(self, batch: _EncodedEventBatch) -> None:
+        if self._envelope is not None:
+            self._envelope.add(batch.uncompressed)
+
+    def encode_end(self, error: ApiError | None) -> list[bytes]:
+        """Returns the messages that follow the last event."""
+        frame = b"" if error is None else self._wrap(self._line("ERROR", encode(error.to_status())))
+        messages = [self._compress_if_needed(frame)] if frame else []
+        if self._envelope is not None:
+            self._envelope.add(frame)
+            messages.append(encode_chunk(self._envelope.trailer()))
+        return messages
 
     def _compress_if_needed(self, frames: bytes) -> bytes:
-        """For a gzipped stream, compresses the encoded events and wraps them in an HTTP chunk. Otherwise
-        returns them unchanged.
-        """
-        return encode_chunk(compress_as_gzip_member(frames)) if self._gzipped else frames
+        """For a compressed stream, compresses the encoded events and wraps them in an HTTP chunk."""
+        if not self._compression:
+            return frames
+        return encode_chunk(
+            compress_as_gzip_member(frames) if self._envelope is None else deflate_and_flush(frames)
+        )
 
     def _encode_table_frame(self, event: StoredEvent) -> bytes:
         return self._wrap(self._encode_table_event(event, columns=False))
@@ -201,8 +234,8 @@ class WatchFlusher:
         """The watch streams whose pending events will be written in the next round of flushing."""
         self._scheduled = False
         self._spent = 0.0
-        self._last: dict[str, _EncodedEventBatch] = {}
-        """The last encoded event batch of each format, kept so that other streams can reuse it."""
+        self._batches: dict[tuple[str, StoredEvent], _EncodedEventBatch] = {}
+        """The batches of this round by format and first event, kept so that other streams can reuse them."""
 
     def schedule(self, stream: "WatchStream") -> None:
         """Schedules writing the stream's pending events to its client."""
@@ -250,7 +283,7 @@ class WatchFlusher:
         if due:
             loop.call_soon(self._flush_for_time_slice)
             return
-        self._last.clear()
+        self._batches.clear()
         if self._next:
             rest = self._spent if self._spent >= _PAUSE_THRESHOLD_SECONDS else 0.0
             loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flushing_queued_streams)
@@ -261,13 +294,15 @@ class WatchFlusher:
         """Encodes the next batch of ``events`` for a watch stream. The result is reused if the next stream
         needs the same events in the same format.
         """
-        key = frames.shared
-        if key is None:
+        if frames.shared is None:
             return frames.encode_batch(events)
-        last = self._last.get(key)
-        if last is None or last.events != (events[: len(last.events)] if last.is_full else events):
-            last = self._last[key] = frames.encode_batch(events)
-        return last
+        key = frames.shared, events[0]
+        batch = self._batches.get(key)
+        if batch is None or batch.events != (events[: len(batch.events)] if batch.is_full else events):
+            if len(self._batches) >= _MAX_SHARED_BATCHES:
+                self._batches.clear()
+            batch = self._batches[key] = frames.encode_batch(events)
+        return batch
 
 
 class WatchStream:
@@ -282,9 +317,11 @@ class WatchStream:
         self._frames = frames
         self._flusher = flusher
         self._pending: list[StoredEvent] = []
-        self._limit = QueueByteLimitTracker(StoredEvent.estimate_memory_bytes)
-        self._initial = 0
-        self._live = False
+        self._backlog_bytes = 0
+        """The size of the events that had to wait, since ``_pending`` was last empty."""
+        self._unsent: bytes | memoryview = b""
+        """The rest of a large event. Only slices go to the connection, which would copy what it can't send."""
+        self.flow = WatchFlow()
         self._scheduled = False
         self._ended = False
         self._error: ApiError | None = None
@@ -298,27 +335,20 @@ class WatchStream:
         return len(self._pending)
 
     def on_watch_started(self, handle: WatchHandle) -> None:
-        """Called once the watch's initial events have been queued. Only later events count toward the limit
-        on queued events.
-        """
-        self._live = True
-        self._initial = len(self._pending)
         if not self._ended:
             self._handle = handle
 
     # -- watch sink
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
-        waiting = len(self._pending)  # earlier events that have not been written yet
-        self._pending.extend(events)
-        if self._live and (
-            len(self._pending) - self._initial > MAX_PENDING
-            or self._limit.add_items_and_check_over_limit(waiting, events)
-        ):
-            self._drop_slow_client()
-            return False
-        if not waiting:
+        writer = self._writer
+        if self._pending or writer is None or writer.congested:
+            self._backlog_bytes += sum(map(StoredEvent.estimate_memory_bytes, events))
+            if self._backlog_bytes > MAX_BACKLOG_BYTES:
+                self.flow.pause()
+        else:
             self._schedule_flush()
+        self._pending.extend(events)
         return True
 
     def closed(self, error: ApiError | None) -> None:
@@ -332,27 +362,24 @@ class WatchStream:
     def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
         self._writer = writer
         self._finish = finish
+        for message in self._frames.encode_start():
+            writer.write(message)
         self._schedule_flush()
 
     def on_resumed(self) -> None:
         self._schedule_flush()
 
     def on_connection_lost(self) -> None:
+        if self._writer is not None:  # if the server is stopping, the client still gets a well-formed body
+            for message in filter(None, (bytes(self._unsent), *self._frames.encode_end(None))):
+                self._writer.write(message)
         self._writer = None
         self._finish = None
         self._pending.clear()
+        self._unsent = b""
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None
-
-    def _drop_slow_client(self) -> None:
-        """Disconnects a client that has fallen too far behind. It will resume from its last resourceVersion."""
-        self._pending.clear()
-        self._ended = True
-        self._handle = None
-        if (writer := self._writer) is not None:
-            self._writer = self._finish = None
-            writer.abort()
 
     def _schedule_flush(self) -> None:
         if not self._scheduled and self._writer is not None:
@@ -363,36 +390,50 @@ class WatchStream:
         """Writes pending events, as far as the client can accept them."""
         self._scheduled = False
         writer, pending = self._writer, self._pending
-        if writer is None or writer.congested:
+        if writer is None:
             return
+        written = 0
         try:
-            if pending:
-                write = self._flusher.get_or_encode_batch(self._frames, pending)
-                count = len(write.events)
-                del pending[:count]
-                if self._initial:
-                    self._initial = max(self._initial - count, 0)
-                self._sent.value += count
-                for message in write.messages:
-                    writer.write(message)
+            while (pending or self._unsent) and written < _MAX_FLUSH_BYTES and not writer.congested:
+                written += self._write_next(writer)
         except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.on_connection_lost()
             writer.abort()
             return
-        if pending:
+        if pending or self._unsent:
             if not writer.congested:
                 self._schedule_flush()
         elif self._ended:
             self._finish_stream(writer)
+        elif self._backlog_bytes:
+            self._backlog_bytes = 0
+            self.flow.resume()
+
+    def _write_next(self, writer: StreamWriter) -> int:
+        """Writes a batch of events or a slice of a large one, and returns the number of bytes."""
+        if not self._unsent:
+            batch = self._flusher.get_or_encode_batch(self._frames, self._pending)
+            del self._pending[: len(batch.events)]
+            self._sent.value += len(batch.events)
+            self._frames.record_sent(batch)
+            size = sum(map(len, batch.messages))
+            if size <= _MAX_WRITE_BYTES or self._frames.is_websocket:
+                for message in batch.messages:
+                    writer.write(message)
+                return size
+            self._unsent = memoryview(batch.messages[0])
+        piece, self._unsent = bytes(self._unsent[:_MAX_WRITE_BYTES]), self._unsent[_MAX_WRITE_BYTES:] or b""
+        writer.write(piece)
+        return len(piece)
 
     def _finish_stream(self, writer: StreamWriter) -> None:
         if isinstance(self._error, ConnectionDroppedError):
             self._writer = self._finish = None
             writer.abort()
             return
-        if self._error is not None:
-            writer.write(self._frames.encode_error(self._error))
+        for message in self._frames.encode_end(self._error):
+            writer.write(message)
         finish, self._finish, self._writer = self._finish, None, None
         if finish is not None:
             finish()

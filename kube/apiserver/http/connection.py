@@ -6,6 +6,7 @@ its body is read.
 
 import asyncio
 import contextlib
+import socket
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from functools import partial
@@ -57,6 +58,12 @@ _MAX_WRITE_BYTES: Final = 96 * 1024
 """The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
 shrinks after a large write. Much lower limits slow down watches.
 """
+_STREAM_BUFFER_BYTES: Final = 16 * 1024
+"""A stream is congested when more than this is waiting in the transport. The default for TLS is 512 KiB."""
+_STREAM_UNSENT_BYTES: Final = 128 * 1024
+"""The kernel's limit for a stream's unsent bytes. Without it, a stalled client takes megabytes of kernel memory."""
+_NO_PROXY_BUFFERING: Final = ("X-Accel-Buffering", "no")
+"""By default, nginx holds back a response until its buffer is full."""
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
 """How long to keep reading before closing. If a socket is closed with unread data, the client can lose the
@@ -258,6 +265,8 @@ class Connection(asyncio.Protocol):
             upgrade=headers.get("Upgrade", "").lower() if parser.should_upgrade() else "",
             invite=partial(self.write, CONTINUE) if "Expect" in headers else None,
         )
+        if self._is_http_1_0:
+            request.is_http_1_0 = True
         if self._originals:
             request.originals, self._originals = self._originals, {}
         if request.upgrade not in ("", "websocket", "spdy/3.1"):
@@ -367,15 +376,11 @@ class Connection(asyncio.Protocol):
             await response.run(self, request, response)
             return
         if isinstance(response, HttpStream):
-            if not old and not self.shared.stopping and self._transport is not None:
+            if not self.shared.stopping and self._transport is not None:
                 await self._send_streaming_response(request, response)
                 return
             response.stream.on_connection_lost()
-            response = (
-                text_response(505, "streams need HTTP/1.1\n")
-                if old
-                else text_response(503, "the server is shutting down\n")
-            )
+            response = text_response(503, "the server is shutting down\n")
         body = response.body
         if not isinstance(body, bytes) and isinstance(body, AsyncGenerator):
             await self._send_async_body(request, response, body)
@@ -412,6 +417,7 @@ class Connection(asyncio.Protocol):
             response.headers,
             length=length,
             close=self._parser is None and not self._requests,
+            chunked=not self._is_http_1_0,
             now=self.shared.clock.now(),
         )
 
@@ -446,23 +452,38 @@ class Connection(asyncio.Protocol):
         async with contextlib.aclosing(pieces):
             if self._transport is None:
                 return
-            if not self._is_http_1_0:
-                self.write(self._encode_response_head(response, None))
-                if request.method != "HEAD":
-                    with self.cancel_on_disconnect():
-                        await self._send_chunks(pieces)
-                return
-        await self._send_response(request, text_response(505, "streams need HTTP/1.1\n"))
+            self._write_stream_head(response)
+            if request.method != "HEAD":
+                with self.cancel_on_disconnect():
+                    await self._send_chunks(pieces)
 
     async def _send_chunks(self, pieces: AsyncGenerator[bytes, None]) -> None:
         try:
             async for piece in pieces:
-                self.write(encode_chunk(piece))
+                self.write(piece if self._is_http_1_0 else encode_chunk(piece))
                 await asyncio.sleep(0)
                 await self._drained.wait()
         except ConnectionError:
             self.abort()
-        self.write(LAST_CHUNK)
+        self._write_stream_end()
+
+    def _write_stream_head(self, response: HttpResponse | HttpStream) -> None:
+        if not any(name.lower() == "x-accel-buffering" for name, _ in response.headers):
+            response.headers.append(_NO_PROXY_BUFFERING)
+        self._shrink_write_buffers()
+        self.write(self._encode_response_head(response, None))
+
+    def _write_stream_end(self) -> None:
+        if not self._is_http_1_0:
+            self.write(LAST_CHUNK)
+
+    def _shrink_write_buffers(self) -> None:
+        if self._transport is None or self._transport.is_closing():
+            return
+        self._transport.set_write_buffer_limits(_STREAM_BUFFER_BYTES)
+        if (option := getattr(socket, "TCP_NOTSENT_LOWAT", None)) and self.socket is not None:
+            with contextlib.suppress(OSError):  # not a TCP socket, or already reset
+                self.socket.setsockopt(socket.IPPROTO_TCP, option, _STREAM_UNSENT_BYTES)
 
     @contextlib.contextmanager
     def cancel_on_disconnect(self) -> Iterator[None]:
@@ -480,16 +501,17 @@ class Connection(asyncio.Protocol):
         if response.websocket:
             from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
+            self._shrink_write_buffers()
             await stream_over_websocket(self, request, response)
             return
-        self.write(self._encode_response_head(response, None))
+        self._write_stream_head(response)
         over = asyncio.Event()
         self.open_stream(response.stream, self, over.set)
         try:
             await over.wait()
         finally:
             self.end_stream()
-        self.write(LAST_CHUNK)
+        self._write_stream_end()
 
     def open_stream(
         self, stream: ResponseStreamSource, writer: StreamWriter, ended: Callable[[], None]

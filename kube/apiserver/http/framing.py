@@ -25,10 +25,11 @@ def encode_response_head(
     *,
     length: int | None,
     close: bool,
+    chunked: bool = True,
     now: float,
 ) -> bytes:
-    """Encodes the status line and headers. `length` is the body size, or None for chunked encoding. `now` is
-    the Unix time for the Date header.
+    """Encodes the status line and headers. `length` is the body size, or None if it is unknown. Such a
+    body is `chunked`, or else ends with the connection. `now` is the Unix time for the Date header.
 
     Raises ValueError if a header contains a line break, which would allow header injection. Proxied headers
     may contain non-UTF-8 bytes as surrogate escapes.
@@ -45,7 +46,8 @@ def encode_response_head(
     if "\nCache-Control: " not in f"\n{fields}":
         parts.append(b"Cache-Control: no-cache, private\r\n")
     if length is None:
-        parts.append(b"Transfer-Encoding: chunked\r\n")
+        if chunked:
+            parts.append(b"Transfer-Encoding: chunked\r\n")
     elif status not in _STATUSES_WITHOUT_BODY:
         parts.append(b"Content-Length: %d\r\n" % length)
     parts.append(b"Connection: close\r\n\r\n" if close else b"\r\n")

@@ -83,6 +83,8 @@ class HttpRequest:
     """Maps the decoded (name, value) of each non-UTF-8 header to its original bytes."""
     transcode: Callable[[bytes], bytes] | None = None
     """Converts the JSON response to CBOR. It is None unless the client prefers CBOR."""
+    is_http_1_0 = False
+    """HTTP/1.0 has no chunked encoding, so a streamed response ends when the connection closes."""
 
     def __init__(
         self,
@@ -143,6 +145,10 @@ class HttpRequest:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _MAX_TARGET_BYTES_ON_LOOP:
             self.path, self.query = await offload(partial(split_target, self.target))
+
+    @property
+    def is_from_loopback(self) -> bool:
+        return self.remote == "::1" or self.remote.removeprefix("::ffff:").startswith("127.")
 
     def header(self, name: str) -> str:
         return self.headers.get(name, "")
@@ -217,7 +223,7 @@ class StreamWriter(Protocol):
     """The sending side of a stream. All methods are called on the event loop and do not block."""
 
     def write(self, frame: bytes) -> None:
-        """Sends one WebSocket message, or one or more HTTP chunks. Does nothing after the client has disconnected."""
+        """Sends one WebSocket message, or the next bytes of an HTTP body. Does nothing after the client has disconnected."""
         ...
 
     @property

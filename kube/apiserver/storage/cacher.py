@@ -15,13 +15,13 @@ from kube.apimachinery.errors import (
     ApiError,
     is_timeout,
     resource_version_too_large_error,
-    too_old_resource_version,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage import continue_token
 from kube.apiserver.storage.cache_metrics import WatchCacheStats
-from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError
-from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
+from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.storage.etcd3 import Etcd3Storage
+from kube.apiserver.storage.history import HistoryReader
 from kube.apiserver.storage.interface import (
     INITIAL_EVENTS_END,
     EventSink,
@@ -35,10 +35,9 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.store_follower import WAIT_SECONDS, WatchCacheFeeder
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
 from kube.apiserver.storage.watchers import CacheWatcherRegistry, Watcher
-from kube.base.checkpoints import checkpoint, iter_batches_with_checkpoints
+from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.store.errors import CompactedError
 from kube.store.kv import Event, EventType, WatchBatch
 
 
@@ -64,7 +63,8 @@ class Cacher:
         self._clock = clock
         self._cache = WatchCache(prefix, fields, lambda: self._follower.update_cache_empty_flag())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
-        self._watchers = CacheWatcherRegistry(self._cache, self._build_bookmark)
+        self._history = HistoryReader(self._cache, storage, tasks)
+        self._watchers = CacheWatcherRegistry(self._cache, self._build_bookmark, self._history.resume)
         self._follower = WatchCacheFeeder(
             storage,
             self._cache,
@@ -247,36 +247,25 @@ class Cacher:
             asked or (await self._storage.current_revision() if options.requires_latest_state else 0)
         )
         self._follower.raise_if_closed()
-        watcher = self._watchers.add(sink, options.selection, bookmarks=options.bookmarks)
+        watcher = self._watchers.add(sink, options)
         try:
-            initial = await self._get_initial_events(options, asked, watcher)
+            with_state = not asked if options.send_initial_events is None else options.send_initial_events
+            if with_state:
+                await self._deliver_current_state(options, watcher)
+            elif asked:
+                watcher.position = asked
+            await self._history.catch_up(watcher)
         except BaseException:
             watcher.cancel()
             raise
-        watcher.start_delivery(initial)
         return watcher
 
-    async def _get_initial_events(
-        self, options: WatchOptions, asked: int, watcher: Watcher
-    ) -> Sequence[StoredEvent]:
-        """Returns the initial events of a watch. The watcher buffers new events in the meantime."""
-        with_state = options.send_initial_events
-        if with_state is None:
-            with_state = not asked
-        if with_state:
-            at = self._cache.revision
-            initial = await self._to_added_events(await self._select_entries(options.selection))
-            if options.send_initial_events and options.bookmarks:
-                initial.append(self._build_bookmark(at))
-            return initial
-        if not asked or asked >= self._cache.revision:
-            return ()
-        in_memory = asked >= self._cache.floor
-        changes = self._cache.changes_since(asked) if in_memory else await self._replay_history(asked)
-        events: list[StoredEvent] = []
-        async for batch in iter_batches_with_checkpoints(changes, cost=2):
-            events += filter(None, (self._watchers.past_event_for_watcher(watcher, each) for each in batch))
-        return events
+    async def _deliver_current_state(self, options: WatchOptions, watcher: Watcher) -> None:
+        initial = await self._to_added_events(await self._select_entries(options.selection))
+        if options.send_initial_events and options.bookmarks:
+            initial.append(self._build_bookmark(watcher.position))
+        if initial:
+            watcher.deliver(initial)
 
     async def _select_entries(
         self, selection: Selection, *, is_list: bool = False
@@ -299,35 +288,6 @@ class Cacher:
         async for batch in iter_batches_with_checkpoints(entries, cost=1):
             events += [StoredEvent("ADDED", entry) for entry in batch]
         return events
-
-    async def _replay_history(self, after: int) -> list[CacheEvent]:
-        """Reads the changes between ``after`` and the cache's revision from the store's history. Raises
-        ApiError (410).
-        """
-        upto = self._cache.revision
-        known: dict[bytes, StoredObjectVersion] = {}
-        changes: list[CacheEvent] = []
-        try:
-            async for event in self._storage.iter_history(after + 1, upto):
-                kv = event.kv
-                prev = known.pop(kv.key, None)
-                if prev is None and event.prev_kv is not None:
-                    prev = self._storage.decode_entry(event.prev_kv)
-                # Unless this event created the key (version 1), a missing previous value means that the value
-                # was compacted.
-                if prev is None and kv.version != 1:
-                    raise too_old_resource_version(after, kv.mod_revision)
-                entry = None if event.type is EventType.DELETE else self._storage.decode_entry(kv)
-                if entry is not None:
-                    known[kv.key] = entry
-                namespace = self._cache.namespace_of(kv.key)
-                changes.append(CacheEvent(kv.key, namespace, kv.mod_revision, entry=entry, prev=prev))
-                await checkpoint(DECODE_COST)
-        except CompactedError as error:
-            raise too_old_resource_version(after, error.compact_revision) from None
-        except CorruptObjectError as error:  # the history contains a corrupt value
-            raise too_old_resource_version(after, error.revision) from None
-        return changes
 
     def _build_bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
         """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial events."""

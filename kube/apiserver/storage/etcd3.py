@@ -7,7 +7,7 @@ is current.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
@@ -296,7 +296,7 @@ class Etcd3Storage:
         """Starts a watch that delivers every change to ``sink``, beginning at ``revision``."""
         return await self._kv.watch(self.prefix, self.end, revision, sink=sink)
 
-    async def iter_history(self, first: int, last: int) -> AsyncIterator[Event]:
+    async def iter_history(self, first: int, last: int) -> AsyncGenerator[Event, None]:
         """Yields the changes from revision ``first`` to ``last``, with previous values. Raises CompactedError."""
         stream = await self._kv.watch(self.prefix, self.end, first, prev_kv=True)
         try:

@@ -20,7 +20,7 @@ from kube.apimachinery.serializer import encode
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.apiserver.storage.nil_lists import empty_lists_to_null
 from kube.base.cause import Cause
-from kube.client.interface import WatchHandle
+from kube.client.interface import WatchFlow, WatchHandle
 from kube.store.kv import KeyValue
 
 T = TypeVar("T")
@@ -226,6 +226,7 @@ class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
     resource_version: str = ""
     send_initial_events: bool | None = None
     bookmarks: bool = False
+    flow: WatchFlow | None = None
 
     @property
     def requires_latest_state(self) -> bool:

@@ -4,8 +4,10 @@ recent history.
 Nothing in this module blocks. Waiting and event delivery are in ``cacher``.
 """
 
+from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from typing import Any, Final
 
 from msgspec import Struct
@@ -268,17 +270,12 @@ class WatchCache:
             self.floor = oldest.revision
         self._fresh_until = history[0].time + HISTORY_MAX_AGE_SECONDS if history else 0.0
 
-    def changes_since(self, revision: int) -> list[CacheEvent]:
-        """Returns the changes after ``revision``. The cache's history starts at ``self.floor``, so
-        ``revision`` must not be older than that.
+    def iter_changes_since(self, revision: int) -> Iterator[CacheEvent]:
+        """Yields the changes after ``revision``, which must not be older than ``floor``. The iterator is valid
+        only until the next change.
         """
-        found: list[CacheEvent] = []
-        for event in reversed(self.history):
-            if event.revision <= revision:
-                break
-            found.append(event)
-        found.reverse()
-        return found
+        history = self.history
+        return islice(history, bisect_right(history, revision, key=lambda change: change.revision), None)
 
     def find_candidate_entries_by_index(
         self, selection: Selection

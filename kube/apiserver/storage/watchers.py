@@ -6,10 +6,11 @@ For example, a pod event skips the watchers that select the pods of other nodes.
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent
+from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent, WatchOptions
 from kube.apiserver.storage.watch_cache import CacheEvent, LazyWatchEventsForChange, WatchCache
 from kube.base.logging import get_logger
 
@@ -33,19 +34,21 @@ that was just bound to that node gives (events, False, True).
 class Watcher:
     """A single watch, which is also the handle to cancel it.
 
-    New events are buffered until the initial events have been delivered. After that, ``live`` is true and
-    events are delivered immediately.
+    A ``live`` watcher gets each change when it happens. Any other one holds no events, only its ``position`` in
+    the history. That is the case while it starts, and from a pause by its receiver until it has caught up.
     """
 
     __slots__ = (
         "_closed",
         "_watchers",
         "active",
-        "backlog",
         "bookmarks",
         "filter",
+        "flow",
+        "last_revision",
         "live",
         "place",
+        "position",
         "take",
     )
 
@@ -55,24 +58,28 @@ class Watcher:
         sink: EventSink,
         place: Place,
         filter_: Filter | None,
-        *,
-        bookmarks: bool,
+        options: WatchOptions,
     ) -> None:
         self._watchers = watchers
         self._closed = sink.closed
         self.take = sink.deliver
         self.place = place
         self.filter = filter_
-        self.bookmarks = bookmarks
+        self.bookmarks = options.bookmarks
+        self.flow = options.flow
         self.active = True
         self.live = False
-        self.backlog: list[StoredEvent] = []
+        self.position = watchers.revision
+        """While the watcher is not live, it has received every change up to this revision."""
+        self.last_revision: int | None = None
+        """The revision at which the watch timed out, if it was behind then. It still gets the earlier changes."""
 
     def cancel(self) -> None:
         """Stops the watch without notifying its sink. It is safe to call this more than once."""
         if self.active:
             self.active = self.live = False
-            self.backlog.clear()
+            if self.flow is not None:
+                self.flow.on_resume = None
             self._watchers.remove(self)
 
     def close(self, error: ApiError | None = None) -> None:
@@ -83,28 +90,21 @@ class Watcher:
 
     def finish(self) -> None:
         """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
-        ``closed(None)``.
+        ``closed(None)``. A watcher that is behind catches up first.
         """
-        if self.bookmarks and self.live:
+        if not self.live:
+            self.last_revision = self._watchers.revision
+            return
+        if self.bookmarks:
             self.deliver((self._watchers.make_bookmark(),))
         self.close()
 
-    def start_delivery(self, initial: Sequence[StoredEvent]) -> None:
-        """Delivers the initial events, then the buffered events. Later events are delivered immediately."""
-        if not self.active:
-            return
-        self.live = True
-        backlog, self.backlog = self.backlog, []
-        if initial:
-            self.deliver(initial)
-        if backlog:
-            self.deliver(backlog)
+    def select_past_events(self, changes: Sequence[CacheEvent]) -> list[StoredEvent]:
+        return self._watchers.select_past_events(self, changes)
 
     def deliver(self, events: Sequence[StoredEvent]) -> None:
         """Delivers a batch. If the sink rejects it or raises, only this watch is closed."""
-        if not self.live:
-            if self.active:
-                self.backlog.extend(events)
+        if not self.active:
             return
         try:
             taken = self.take(events)
@@ -113,24 +113,34 @@ class Watcher:
             taken = False
         if not taken:
             self.close()
+        elif self.flow is not None and self.flow.is_paused and self.live:
+            self.live, self.position = False, self._watchers.revision
+            self.flow.on_resume = partial(self._watchers.catch_up, self)
 
 
 class CacheWatcherRegistry:
-    """All watchers of one cache."""
+    """All watchers of one cache. ``catch_up`` is called when the receiver of a paused watcher resumes it."""
 
-    def __init__(self, cache: WatchCache, make_bookmark: Callable[[], StoredEvent]) -> None:
+    def __init__(
+        self, cache: WatchCache, make_bookmark: Callable[[], StoredEvent], catch_up: Callable[[Watcher], None]
+    ) -> None:
         self._cache = cache
         self.make_bookmark = make_bookmark
+        self.catch_up = catch_up
         self._places: dict[Place, dict[Watcher, None]] = {}
         self._all: dict[Watcher, None] = {}
 
     def __len__(self) -> int:
         return len(self._all)
 
-    def add(self, sink: EventSink, selection: Selection, *, bookmarks: bool) -> Watcher:
-        """Registers a watcher, which buffers events until ``start_delivery`` is called."""
-        place, filter_ = self._choose_index_key(selection)
-        watcher = Watcher(self, sink, place, filter_, bookmarks=bookmarks)
+    @property
+    def revision(self) -> int:
+        return self._cache.revision
+
+    def add(self, sink: EventSink, options: WatchOptions) -> Watcher:
+        """Registers a watcher at the current revision. It is not live yet."""
+        place, filter_ = self._choose_index_key(options.selection)
+        watcher = Watcher(self, sink, place, filter_, options)
         self._places.setdefault(place, {})[watcher] = None
         self._all[watcher] = None
         return watcher
@@ -162,6 +172,8 @@ class CacheWatcherRegistry:
                 if (seen := views.event_for_selector_transition(was, now)) is not None
             ]
             for watcher in tuple(self._places.get(place, ())):
+                if not watcher.live:
+                    continue
                 batch, filter_ = plain, watcher.filter
                 if filter_ is not None:
                     filtered = [views.get_filtered_event(filter_, was, now) for views, was, now in part]
@@ -191,15 +203,16 @@ class CacheWatcherRegistry:
                     parts[after].append((views, False, True))
         return parts
 
-    def past_event_for_watcher(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
-        """Returns the event that a watcher should receive for a past change, or None."""
-        for views, was, now in self._group_by_index_key((event,)).get(watcher.place, ()):
-            return (
-                views.get_filtered_event(watcher.filter, was, now)
-                if watcher.filter
-                else views.event_for_selector_transition(was, now)
-            )
-        return None
+    def select_past_events(self, watcher: Watcher, changes: Sequence[CacheEvent]) -> list[StoredEvent]:
+        """Returns the events that a watcher should receive for past changes."""
+        filter_ = watcher.filter
+        events = (
+            views.event_for_selector_transition(was, now)
+            if filter_ is None
+            else views.get_filtered_event(filter_, was, now)
+            for views, was, now in self._group_by_index_key(changes).get(watcher.place, ())
+        )
+        return [each for each in events if each is not None]
 
     def send_bookmarks(self) -> None:
         event = (self.make_bookmark(),)

@@ -49,7 +49,7 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
 }  # fmt: skip
 _LIST_FLAG_SUFFIXES: Final = (
     "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
-    "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
+    "cors-allowed-origins", "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
 """A flag whose name ends in one of these strings takes a list. envtest repeats such a flag for each value."""
 

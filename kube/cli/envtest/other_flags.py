@@ -56,7 +56,7 @@ _FIXED_VALUE_FLAGS: Final = """
     admission-control= admission-control-config-file= allow-privileged=true
     audit-log-format=json audit-log-truncate-enabled=false audit-log-version=audit.k8s.io/v1 audit-webhook-mode=batch
     audit-webhook-truncate-enabled=false audit-webhook-version=audit.k8s.io/v1 authorization-policy-file=
-    cors-allowed-origins= default-not-ready-toleration-seconds=300 default-unreachable-toleration-seconds=300
+    default-not-ready-toleration-seconds=300 default-unreachable-toleration-seconds=300
     egress-selector-config-file= emulation-forward-compatible=false enable-bootstrap-token-auth=true
     enable-garbage-collector=true encryption-provider-config-automatic-reload=false kubernetes-service-node-port=0
     max-connection-bytes-per-sec=0 min-compatibility-version= runtime-config-emulation-forward-compatible=false

@@ -85,6 +85,7 @@ def _build_apiserver_tuning(flags: Flags) -> Tuning:
     first, second = int(ports[1]), int(ports[3] or 0)
     values = {name: flags[name] for name in Tuning.__struct_fields__}
     values["service_node_port_range"] = first, second if ports[2] == "-" else first + second
+    values["cors_allowed_origins"] = split_comma_list(flags["cors_allowed_origins"])
     values["event_ttl"] = int(flags["event_ttl"])
     try:
         return Tuning(**values)

@@ -30,10 +30,12 @@ from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
 from kube.apiserver.followed_file import make_file_poller
+from kube.apiserver.tuning import Tuning
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target
 from kube.base.wire import pem
 from kube.cli.errors import CommandError, error_with_path, warn
+from kube.cli.flags.text import split_comma_list
 from kube.client.errors import KubeconfigError
 from kube.cluster import files
 
@@ -60,6 +62,11 @@ def auth_settings_from_flags(flags: Flags, given: frozenset[str]) -> dict[str, A
         )
     if flags["token-auth-file"] is not None:
         found["tokens"] = _load_token_file(flags["token-auth-file"])
+    if flags["cors-allowed-origins"]:
+        try:
+            found["tuning"] = Tuning(cors_allowed_origins=split_comma_list(flags["cors-allowed-origins"]))
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
     return found
 
 

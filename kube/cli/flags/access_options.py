@@ -41,6 +41,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
     "authorization-webhook-version": {"default": "v1beta1", "show_default": True, "type": click.Choice(["v1", "v1beta1"]), "help": "The version of the SubjectAccessReviews that it gets."},
     "authorization-webhook-cache-authorized-ttl": {"default": "5m", "show_default": True, "type": DURATION, "help": "How long allow decisions are cached."},
     "authorization-webhook-cache-unauthorized-ttl": {"default": "30s", "show_default": True, "type": DURATION, "help": "How long deny decisions are cached."},
+    "cors-allowed-origins": {"default": "", "help": "The origins of web pages that may call the API: regular expressions such as '//localhost(:|$)', separated by commas.  [default: none]"},
     "audit-policy-file": {"type": _FILE, "help": "An audit policy, which chooses the requests for the audit log."},
     "audit-log-path": {"help": "The file of the audit log, - for standard output."},
     "audit-log-maxsize": {"default": 100, "show_default": True, "type": click.IntRange(min=0), "help": "The size in MB at which a new file begins."},

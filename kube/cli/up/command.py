@@ -44,7 +44,7 @@ GROUPS: Final = {
     "Authentication": ("--anonymous-auth", "--client-ca-file", "--token-auth-file", "--authentication-*"),
     "OpenID Connect": ("--oidc-*",),
     "Service accounts": ("--service-account-*", "--api-audiences"),
-    "Authorization": ("--authorization-*",),
+    "Authorization": ("--authorization-*", "--cors-allowed-origins"),
     "Audit log": ("--audit-*",),
     "Tracing": ("--tracing-*",),
     "Output": ("*",),

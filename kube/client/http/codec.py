@@ -16,6 +16,7 @@ from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.names import check_path_segment_name
 from kube.apimachinery.watch import ERROR, AnyWatchEvent, WatchEvent
 from kube.base.cause import Tracer
+from kube.client.errors import UnreadableWatchError
 from kube.client.interface import NO_OPTIONS, ObjectList, Patch, Request
 
 JSON: Final = "application/json"
@@ -190,7 +191,7 @@ class WatchEventStreamParser:
         if end < 0:
             self._scanned = len(buffer)
             if self._scanned > MAX_EVENT_BYTES:
-                self.error = ApiError(500, INTERNAL_ERROR, "the watch sent an event that is too large")
+                self.error = UnreadableWatchError("the watch sent an event that is too large")
             return []
         lines = bytes(buffer[:end]).split(b"\n")
         del buffer[: end + 1]
@@ -211,4 +212,4 @@ class WatchEventStreamParser:
                     cause = self._tracer.cause_from_headers(asdict(event))
                 yield WatchEvent(event.type, self._objects.decode(bytes(event.object)), cause)
         except (serializer.DecodeError, msgspec.MsgspecError) as error:
-            self.error = ApiError(500, INTERNAL_ERROR, f"a watch event cannot be decoded: {error}")
+            self.error = UnreadableWatchError(f"a watch event cannot be decoded: {error}")

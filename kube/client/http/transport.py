@@ -398,7 +398,7 @@ class _WatchStream:
     one batch.
     """
 
-    __slots__ = ("_is_cancelled", "_objects", "_response", "_transport", "sink", "task")
+    __slots__ = ("_flow", "_is_cancelled", "_objects", "_response", "_transport", "sink", "task")
 
     def __init__(
         self, response: "aiohttp.ClientResponse", sink: WatchSink, request: Request, transport: HTTPTransport
@@ -407,6 +407,7 @@ class _WatchStream:
         self.task: asyncio.Task[None] | None = None
         self._response = response
         self._objects = request.resource.objects
+        self._flow = request.flow
         self._transport = transport
         self._is_cancelled = False
 
@@ -441,6 +442,10 @@ class _WatchStream:
                     return False, None
                 if reader.error is not None:
                     return True, reader.error
+                if self._flow is not None and self._flow.is_paused:
+                    resumed = asyncio.Event()
+                    self._flow.on_resume = resumed.set
+                    await resumed.wait()
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             return True, ConnectionFailedError(f"watch: {str(error) or type(error).__name__}")
         return True, None

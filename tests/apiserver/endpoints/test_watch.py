@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import zlib
 
 import aiohttp
 import pytest
@@ -90,33 +89,6 @@ async def test_the_event_of_a_new_namespace_waits_for_no_round(api, watch, monke
     monkeypatch.setattr(WatchFlusher, "_flush_for_time_slice", lambda _: None)
     await api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
     assert seen(await stream.take(1)) == [("ADDED", "shop")]
-
-
-async def test_only_a_watch_list_is_gzipped_and_each_write_is_a_member(api, watch):
-    names = [f"map{number}" for number in range(6)]
-    for name in names:
-        await api.create(name, text="x" * 100_000)
-    query = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
-    path, gzip = f"{CONFIG_MAPS}?watch=1&{query}", {"Accept-Encoding": "gzip"}
-    for plain in (await watch(**gzip), await watch(path, **{"Accept-Encoding": "identity"})):
-        assert "Content-Encoding" not in plain.response.headers
-    async with api.session.get(api.url + path, headers=ROOT | gzip, auto_decompress=False) as response:
-        assert response.headers["Content-Encoding"] == "gzip"
-        await api.create("late")
-        text, size, member = b"", 0, zlib.decompressobj(wbits=31)
-        while b'"late"' not in text or not text.endswith(b"\n"):
-            data = await response.content.readany()
-            assert data
-            size += len(data)
-            while data:
-                text += member.decompress(data)
-                data = member.unused_data
-                if member.eof:
-                    member = zlib.decompressobj(wbits=31)
-    *initial, bookmark, late = map(json.loads, text.splitlines())
-    assert seen([*initial, late]) == [("ADDED", name) for name in (*names, "late")]
-    assert bookmark["type"] == "BOOKMARK"
-    assert size < len(text) / 10
 
 
 async def test_a_watch_from_a_version_sees_what_came_after_it(api, watch):
@@ -397,8 +369,21 @@ async def test_large_events_are_written_in_several_turns():
     stream.deliver(
         [StoredEvent("ADDED", StoredObjectVersion(b"a", 5, large, encode(large))) for _ in range(6)]
     )
-    await until(lambda: len(writer.events) == 6)
-    assert len(writer.frames) == 3
+    await until(lambda: writer.frames)
+    assert sum(map(len, writer.frames)) < 400_000
+    await until(lambda: b"".join(writer.frames).count(b"\n\r\n") == 6)
+    assert len(writer.events) == 6
+    assert max(map(len, writer.frames)) <= 32 * 1024
+
+
+async def test_a_server_that_stops_finishes_the_event_that_it_has_begun():
+    stream, writer = new_stream(), Writer()
+    stream.on_opened(writer, writer.finish)
+    large = ConfigMap(metadata=ObjectMeta(name="a"), data={"a": "a" * 1_000_000})
+    stream.deliver([StoredEvent("ADDED", StoredObjectVersion(b"a", 5, large, encode(large)))])
+    await until(lambda: writer.frames)
+    stream.on_connection_lost()
+    assert seen(writer.events) == [("ADDED", "a")]
 
 
 async def test_others_have_turns_while_many_streams_write(monkeypatch):
@@ -466,18 +451,19 @@ async def test_an_error_is_the_last_event():
     assert last["object"]["reason"] == "Expired"
 
 
-async def test_a_peer_that_does_not_read_is_cut_off(monkeypatch):
-    monkeypatch.setattr(watch_module, "MAX_PENDING", 3)
-    stream, writer, handle = new_stream(), Writer(), Handle()
+async def test_a_peer_that_does_not_read_pauses_its_watch_until_it_has_read_the_backlog():
+    stream, writer = new_stream(), Writer()
     writer.congested = True
-    stream.deliver([event(f"i{i}") for i in range(10)])
-    stream.on_watch_started(handle)
     stream.on_opened(writer, writer.finish)
-    assert all(stream.deliver([event("x")]) for _ in range(3))
-    assert stream.deliver([event("y")]) is False
-    stream.closed(None)
-    await turn()
-    assert (writer.aborted, writer.finished, writer.frames) == (True, False, [])
+    count = 0
+    while not stream.flow.is_paused:
+        assert stream.deliver([event("x")])
+        count += 1
+    assert count * event("x").estimate_memory_bytes() < 1.1 * watch_module.MAX_BACKLOG_BYTES
+    writer.congested = False
+    stream.on_resumed()
+    await until(lambda: not stream.flow.is_paused)
+    assert (len(writer.events), writer.aborted) == (count, False)
 
 
 async def test_a_congested_stream_goes_on_where_it_stopped():

@@ -127,9 +127,9 @@ class TestHistory:
     def test_what_happened_after_a_revision(self):
         cache = make_cache()
         events = [cache.put(entry("a", f"p{revision}", revision), 0.0) for revision in range(1, 6)]
-        assert cache.changes_since(3) == events[3:]
-        assert cache.changes_since(5) == []
-        assert cache.changes_since(0) == events
+        assert list(cache.iter_changes_since(3)) == events[3:]
+        assert list(cache.iter_changes_since(5)) == []
+        assert list(cache.iter_changes_since(0)) == events
 
     def test_old_events_go_once_there_are_enough(self):
         cache = make_cache()
