@@ -22,7 +22,20 @@ if TYPE_CHECKING:
     from kube.apiserver.authorization.options import AuthorizationOptions
     from kube.apiserver.server import ListenError
     from kube.client.cache.informer import Informer
-    from kube.client.errors import ConnectionFailedError, KubeconfigError, WatchFellBehindError
+    from kube.client.classes.model import (
+        CustomResource,
+        Model,
+        PrinterColumn,
+        ScaleSubresource,
+        cel_rule,
+        list_type,
+    )
+    from kube.client.errors import (
+        ClassMismatchError,
+        ConnectionFailedError,
+        KubeconfigError,
+        WatchFellBehindError,
+    )
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.client.kubeconfig.kubeconfig import load as load_kubeconfig
     from kube.client.kubeconfig.kubeconfig import write as write_kubeconfig
@@ -37,6 +50,7 @@ if TYPE_CHECKING:
     from kube.sdk.client import Client
     from kube.sdk.controller import Controller
     from kube.sdk.convert import from_dict, to_dict, to_yaml
+    from kube.sdk.crd.definition import build_crd
     from kube.simulation.scenario.run import simulate
     from kube.snapshots.snapshot import Snapshot, SnapshotError
     from kube.store.wal.disk import DataDirectoryError
@@ -49,6 +63,7 @@ else:
         "AuditOptions": "kube.apiserver.audit.options",
         "AuthenticationOptions": "kube.apiserver.authentication.options",
         "AuthorizationOptions": "kube.apiserver.authorization.options",
+        "ClassMismatchError": "kube.client.errors",
         "Client": "kube.sdk.client",
         "Cluster": "kube.cluster.cluster",
         "ClusterConfig": "kube.cluster.config",
@@ -56,6 +71,7 @@ else:
         "ConflictError": "kube.apimachinery.errors",
         "ConnectionFailedError": "kube.client.errors",
         "Controller": "kube.sdk.controller",
+        "CustomResource": "kube.client.classes.model",
         "Dashboard": "kube.dashboard.server",
         "DataDirectoryError": "kube.store.wal.disk",
         "ElectionConfig": "kube.client.leaderelection.candidate",
@@ -68,14 +84,20 @@ else:
         "KubeconfigError": "kube.client.errors",
         "KubeletConfig": "kube.kubelet.config",
         "ListenError": "kube.apiserver.server",
+        "Model": "kube.client.classes.model",
         "NotFoundError": "kube.apimachinery.errors",
         "PodProgram": "kube.cri.programs.program",
+        "PrinterColumn": "kube.client.classes.model",
+        "ScaleSubresource": "kube.client.classes.model",
         "Snapshot": "kube.snapshots.snapshot",
         "SnapshotError": "kube.snapshots.snapshot",
         "TracingOptions": "kube.tracing.options",
         "WatchFellBehindError": "kube.client.errors",
         "ask_why": "kube.why.answer:why",
+        "build_crd": "kube.sdk.crd.definition",
+        "cel_rule": "kube.client.classes.model",
         "from_dict": "kube.sdk.convert",
+        "list_type": "kube.client.classes.model",
         "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
         "simulate": "kube.simulation.scenario.run",
         "to_dict": "kube.sdk.convert",
@@ -90,6 +112,7 @@ __all__ = [
     "AuditOptions",
     "AuthenticationOptions",
     "AuthorizationOptions",
+    "ClassMismatchError",
     "Client",
     "Cluster",
     "ClusterConfig",
@@ -97,6 +120,7 @@ __all__ = [
     "ConflictError",
     "ConnectionFailedError",
     "Controller",
+    "CustomResource",
     "Dashboard",
     "DataDirectoryError",
     "ElectionConfig",
@@ -109,15 +133,21 @@ __all__ = [
     "KubeconfigError",
     "KubeletConfig",
     "ListenError",
+    "Model",
     "NotFoundError",
     "PodProgram",
+    "PrinterColumn",
+    "ScaleSubresource",
     "Snapshot",
     "SnapshotError",
     "TracingOptions",
     "WatchFellBehindError",
     "__version__",
     "ask_why",
+    "build_crd",
+    "cel_rule",
     "from_dict",
+    "list_type",
     "load_kubeconfig",
     "simulate",
     "to_dict",

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from kube.api.resources.record import Resource
     from kube.api.resources.table import ResourceTable
     from kube.apimachinery.durations import Span
+    from kube.apimachinery.quantity import Quantity
+    from kube.apimachinery.time import Duration, Time
     from kube.apimachinery.watch import WatchEvent
     from kube.apiserver.audit.log import LogOptions as AuditLogOptions
     from kube.apiserver.audit.options import WebhookOptions as AuditWebhookOptions
@@ -38,6 +40,7 @@ if TYPE_CHECKING:
     from kube.client.cache.lister import LabelMatcher, Lister
     from kube.client.cache.mutation_detector import MutationDetector
     from kube.client.cache.store import IndexFunction
+    from kube.client.classes.model import CrdOptions
     from kube.client.events import EventRecorder
     from kube.client.interface import ObjectList, Patch, Transport
     from kube.client.keys import HasMetadata
@@ -102,8 +105,10 @@ else:
         "Clock": "kube.base.clock",
         "Configuration": "kube.cluster.config",
         "Connection": "kube.client.kubeconfig.connection",
+        "CrdOptions": "kube.client.classes.model",
         "Difference": "kube.shake.core.judge",
         "DrainImpact": "kube.simulation.scenario.result",
+        "Duration": "kube.apimachinery.time",
         "EventRecorder": "kube.client.events",
         "ExpectationResult": "kube.simulation.scenario.result",
         "Explanation": "kube.scheduler.explain",
@@ -138,6 +143,7 @@ else:
         "PodStreams": "kube.sdk.pods.streams",
         "Predicate": "kube.sdk.client",
         "Progress": "kube.simulation.scenario.run",
+        "Quantity": "kube.apimachinery.quantity",
         "ReadLog": "kube.why.answer",
         "Reconcile": "kube.sdk.reconciler",
         "RequestHeader": "kube.apiserver.authentication.request_header",
@@ -157,6 +163,7 @@ else:
         "StepResult": "kube.simulation.scenario.result",
         "Target": "kube.sdk.objects",
         "TaskOwner": "kube.base.tasks",
+        "Time": "kube.apimachinery.time",
         "Timer": "kube.base.timers",
         "Transport": "kube.client.interface",
         "Tuning": "kube.apiserver.tuning",
@@ -195,8 +202,10 @@ __all__ = [
     "Clock",
     "Configuration",
     "Connection",
+    "CrdOptions",
     "Difference",
     "DrainImpact",
+    "Duration",
     "EventRecorder",
     "ExpectationResult",
     "Explanation",
@@ -231,6 +240,7 @@ __all__ = [
     "PodStreams",
     "Predicate",
     "Progress",
+    "Quantity",
     "ReadLog",
     "Reconcile",
     "RequestHeader",
@@ -250,6 +260,7 @@ __all__ = [
     "StepResult",
     "Target",
     "TaskOwner",
+    "Time",
     "Timer",
     "Transport",
     "Tuning",

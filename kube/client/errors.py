@@ -23,6 +23,14 @@ class ConnectionFailedError(ApiError):
         self.broken = broken
 
 
+class ClassMismatchError(PicklableError, ValueError):
+    """A stored object does not fit the class that it was read with. Read it by the kind's name instead."""
+
+    def __init__(self, class_name: str, key: str, why: str) -> None:
+        super().__init__(f"the stored object {key} does not fit the class {class_name}: {why}")
+        self.key = key
+
+
 class ClientClosedError(ConnectionFailedError):
     """The client was closed, or its embedded cluster has stopped. There is no point in retrying."""
 

@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeGuard
+
+from msgspec import StructMeta
 
 from kube.api.resources import Resource, ResourceTable
 from kube.client.keys import HasMetadata
@@ -22,12 +24,25 @@ Kind = type[T] | str | Resource | tuple[str, str, str]
 """
 
 
+def is_user_class(value: object) -> TypeGuard[type[Any]]:
+    """Returns whether the value is a class for API objects that is not one of this project's."""
+    return (
+        isinstance(value, StructMeta)
+        and not value.__module__.startswith("kube.")
+        and {"api_version", "metadata"}.issubset(value.__struct_fields__)
+    )
+
+
 def get_api_version_and_kind(kind: type[Any]) -> tuple[str, str]:
     """Returns the apiVersion and kind of a top-level type. Raises TypeError for any other type."""
     values = dict(_type_meta_defaults(kind))
     api_version, name = values.get("api_version"), values.get("kind")
     if not (isinstance(api_version, str) and isinstance(name, str) and api_version and name):
         given = getattr(kind, "__name__", f"a value of type {type(kind).__name__}")
+        if is_user_class(kind):
+            raise TypeError(
+                f'{given} has no API group: write class {given}(CustomResource, group="example.com")'
+            )
         raise TypeError(
             f'{given} is not a top-level kind of the API: pass a type such as Pod, or a name such as "pods"'
         )

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from kube.api.resources import build_builtin_resource_table
+from kube.client.kinds import is_user_class
 
 _CLASS_NAME: Final = re.compile(r"([A-Z][a-z]+)?(V\d+(?:(?:alpha|beta)\d+)?)(\w+)")
 """Matches model class names such as ``V1Pod``, or ``CoreV1Event`` for a kind that exists in several groups."""
@@ -15,6 +16,24 @@ _CLASS_NAME: Final = re.compile(r"([A-Z][a-z]+)?(V\d+(?:(?:alpha|beta)\d+)?)(\w+
 
 def is_kubernetes_client_model(value: object) -> bool:
     return hasattr(type(value), "attribute_map")
+
+
+def reject_foreign_object(value: object) -> None:
+    """Raises TypeError for a pydantic model, a dataclass or the like. Their conventions for field names and
+    absent fields differ too much for a safe conversion.
+    """
+    cls = type(value)
+    if hasattr(cls, "model_dump"):
+        how = 'obj.model_dump(mode="json", by_alias=True, exclude_none=True)'
+    elif hasattr(cls, "to_dict") and not is_user_class(cls):
+        how = "obj.to_dict()"
+    elif any(hasattr(cls, each) for each in ("__dataclass_fields__", "__attrs_attrs__", "__fields__")):
+        how = "a dict with Kubernetes' field names"
+    else:
+        return
+    raise TypeError(
+        f"{cls.__name__} is an object of another library: pass {how}, or describe the kind with kube.CustomResource"
+    )
 
 
 def to_builtins(value: Any) -> Any:

@@ -5,13 +5,14 @@ waiting except through its transport.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import Binding, Pod
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_non_async_function
+from kube.base.on_demand import LazyModule
 from kube.client.interface import (
     NO_OPTIONS,
     ObjectList,
@@ -22,7 +23,12 @@ from kube.client.interface import (
     Transport,
     Verb,
 )
-from kube.client.kinds import Kind, T, resolve_resource, resource_for_kind
+from kube.client.kinds import Kind, T, is_user_class, resolve_resource, resource_for_kind
+
+if TYPE_CHECKING:
+    from kube.client.classes import transport as class_transport
+else:
+    class_transport = LazyModule("kube.client.classes.transport")
 
 _BUILT_IN_MODULE_PREFIX: Final = "kube.api.types."
 """The module prefix of the built-in types, which are the only types that support strategic merge patches."""
@@ -132,6 +138,8 @@ class TypedClient:
         )
         self.namespace = namespace
         self._resources_by_type: dict[type, Resource] = {}
+        """The resource of each type that the transport itself takes and returns."""
+        self._recent_objects: class_transport.RecentObjects = {}
 
     @property
     def resources(self) -> ResourceTable:
@@ -359,13 +367,21 @@ class TypedClient:
         if isinstance(kind, type):
             api_resource = self._resources_by_type.get(kind)
             if api_resource is None:
-                api_resource = self._resources_by_type[kind] = resolve_resource(self.resources, kind)
+                api_resource = resolve_resource(self.resources, kind)
+                if not is_user_class(kind) or api_resource.objects.type is kind:
+                    self._resources_by_type[kind] = api_resource
             return api_resource
         return resolve_resource(self.resources, kind)
 
     async def discover(self, kind: Kind[Any]) -> Resource:
         """Like ``resource``, but a subclass may ask the server about unknown kinds."""
         return self.resource(kind)
+
+    def _get_transport_for(self, kind: object) -> Transport:
+        """Returns a transport whose objects have the type that ``kind`` promises."""
+        if isinstance(kind, type) and kind not in self._resources_by_type and is_user_class(kind):
+            return class_transport.ClassTransport(self.transport, kind, self._recent_objects)
+        return self.transport
 
     def _lookup_resource(self, obj: Any) -> Resource:
         """Looks up an object's resource, and caches it in ``_resources_by_type`` for built-in types. Raises
@@ -409,7 +425,7 @@ class TypedClient:
             service_account=self.service_account,
             warnings=warnings,
         )
-        return self.transport.call(request)
+        return self._get_transport_for(type(obj)).call(request)
 
     def _send_named_request(
         self,
@@ -437,7 +453,7 @@ class TypedClient:
             service_account=self.service_account,
             warnings=warnings,
         )
-        return self.transport.call(request)
+        return self._get_transport_for(kind).call(request)
 
     def _send_collection_request(
         self, verb: Verb, kind: Kind[T], namespace: str | None, options: RequestOptions
@@ -450,7 +466,7 @@ class TypedClient:
             options=options,
             service_account=self.service_account,
         )
-        return self.transport.call(request)
+        return self._get_transport_for(kind).call(request)
 
 
 def _encode_patch(

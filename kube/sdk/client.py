@@ -33,7 +33,7 @@ from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import Watch
-from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
+from kube.sdk.objects import Object, ObjectClient, Target, get_user_class, treat_bare_name_as_pod
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
@@ -189,9 +189,10 @@ class Client(ObjectClient):
             resource = await self.discover(kind)
             return Request(verb="watch", resource=resource, namespace=namespace or "", options=options)
 
+        transport = self._get_transport_for(kind)
         if buffer is None and timeout_seconds is None:
-            return ResumingWatch(self.transport, build_request, options)
-        return Watch(self.transport, build_request, buffer, resource_version or "")
+            return ResumingWatch(transport, build_request, options)
+        return Watch(transport, build_request, buffer, resource_version or "")
 
     @overload
     async def wait_for(
@@ -245,7 +246,7 @@ class Client(ObjectClient):
                 'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
                 'or wait_for("pods", "Ready", label_selector="app=web")'
             )
-        goal = waits.WaitCondition(predicate or condition)
+        goal = waits.WaitCondition(predicate or condition, get_user_class(kind))
         if is_many:
             resource = await self.discover(cast("Kind[T]", kind))
             wait = ObjectWaiter(
@@ -259,7 +260,7 @@ class Client(ObjectClient):
             wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
         if not await wait.wait_until(goal.is_met, _timeout_to_seconds(timeout)):
             raise await self._build_timeout_error(wait, goal.timeout_hint())
-        return tuple(wait.objects) if is_many else cast("T", wait.last)
+        return tuple(map(goal.convert, wait.objects)) if is_many else cast("T", goal.convert(wait.last))
 
     async def wait_for_deletion(
         self,

@@ -7,7 +7,7 @@ import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Any
+from typing import Any, Generic
 
 from kube.actors.controller_manager import ControllerManager
 from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_leader_election_identity
@@ -21,15 +21,16 @@ from kube.base.checkpoints import get_checkpoint_scheduler
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.interface import Transport
-from kube.client.kinds import Kind
+from kube.client.kinds import Kind, T
 from kube.client.leaderelection.elector import LeaderGatedTransport
 from kube.sdk.client import Client
+from kube.sdk.objects import get_user_class
 from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
 from kube.sdk.reported import ErrorLoggingTransport
 
 
 @check_argument_types()
-class Controller:
+class Controller(Generic[T]):
     """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
     object that it owns changes, and with backoff after an exception. The function may return the delay until
     its next call.
@@ -45,12 +46,12 @@ class Controller:
 
     def __init__(
         self,
-        kind: Kind[Any],
-        reconcile: Reconcile,
+        kind: Kind[T],
+        reconcile: Reconcile[T],
         *,
         owns: Sequence[Kind[Any]] = (),
-        watches: Mapping[Kind[Any], WatchPredicate] = EMPTY_MAP,
-        finalizers: Mapping[str, Reconcile] = EMPTY_MAP,
+        watches: Mapping[Kind[Any], WatchPredicate[T]] = EMPTY_MAP,
+        finalizers: Mapping[str, Reconcile[T]] = EMPTY_MAP,
         workers: int = 1,
         name: str = "",
     ) -> None:
@@ -116,9 +117,13 @@ class Controller:
         new_reconciler = partial(
             FunctionReconciler,
             resource=resource,
+            cls=get_user_class(self._kind),
             reconcile=self._reconcile,
             owns=[await client.discover(kind) for kind in self._owns],
-            watches=[(await client.discover(kind), concerns) for kind, concerns in self._watches.items()],
+            watches=[
+                (await client.discover(kind), get_user_class(kind), concerns)
+                for kind, concerns in self._watches.items()
+            ],
             finalizers=self._finalizers,
             name=name,
             workers=self._workers,

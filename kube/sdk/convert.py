@@ -11,10 +11,12 @@ from kube.api.resources.objects import StructType
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.struct import non_default_fields
+from kube.client import models
+from kube.client.classes import codec
+from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
-from kube.client.kinds import T, resource_for_kind
+from kube.client.kinds import T, is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object
 
 _PRESERVE_UNKNOWN_SCHEMA: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
@@ -28,9 +30,14 @@ def to_dict(obj: Struct) -> dict[str, Any]:
         raise TypeError(f"pass an object such as a Pod, or a list of them, not {type(obj).__name__}")
     if isinstance(obj, ObjectList):
         return {"apiVersion": "v1", "kind": "List", "items": [to_dict(item) for item in obj]}
+    if models.is_kubernetes_client_model(obj):
+        return models.to_manifest(obj)
+    if is_user_class(type(obj)):
+        return codec.to_checked_tree(obj)
     try:
-        return cast("dict[str, Any]", parse_json(serializer.encode(obj)))
+        return cast("dict[str, Any]", codec.to_tree(obj))
     except TypeError as error:
+        models.reject_foreign_object(obj)
         raise explain_invalid_object(obj, type(obj)) or error from None
 
 
@@ -38,7 +45,9 @@ def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     """Returns one YAML document per object. As in ``kubectl get -o yaml``, managed fields are omitted."""
     from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 
-    if hasattr(obj, "keys"):  # treat a dict as one object, not as an iterable of keys
+    if hasattr(obj, "keys") or hasattr(
+        obj, "model_dump"
+    ):  # a dict or a pydantic model is one object, though iterable
         return to_yaml([cast("Any", obj)])
     trees = [to_dict(each) for each in (obj if isinstance(obj, Iterable) else (obj,))]
     for tree in trees:
@@ -51,7 +60,8 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     ``apiVersion`` and ``kind``.
 
     Raises ApiError (400) with the path of an unknown field or invalid value, and LookupError for an unknown
-    kind in a built-in group.
+    kind in a built-in group. A ``CustomResource`` class checks the values as a server with its CRD would, apart
+    from CEL rules, and raises InvalidError.
     """
     if not hasattr(data, "keys"):
         raise TypeError(
@@ -59,6 +69,14 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
         )
     if not isinstance(cast("object", kind), type | None):
         raise TypeError(f"kind is a type such as Pod, not {kind!r}: leave it out if the dict names its kind")
+    if kind is not None and issubclass(kind, CustomResource):
+        from kube.sdk.crd.definition import decode_like_server  # noqa: PLC0415  # lazy import: slow to import
+
+        return decode_like_server(data, kind)
+    if kind is not None and not hasattr(kind, "__struct_fields__"):
+        raise TypeError(
+            f"kind is a type such as Pod, or a subclass of kube.CustomResource, not {kind.__name__}"
+        )
     if kind is not None:
         objects = ObjectHandler(cast("StructType", kind))
     else:

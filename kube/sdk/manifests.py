@@ -6,6 +6,7 @@ from typing import Any
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
+from kube.client.classes import codec
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
@@ -66,9 +67,14 @@ async def validate_and_write_items(
             versions = (each.name for each in obj.spec.versions if each.served)
             defined |= {(f"{obj.spec.group}/{each}", obj.spec.names.kind) for each in versions}
     return [
-        await write(item, obj or (await decode(item))[0], dry_run)
+        convert_result(item, await write(item, obj or (await decode(item))[0], dry_run))
         for item, obj in zip(items, checked, strict=True)
     ]
+
+
+def convert_result(item: ManifestItem, written: Any) -> Any:
+    """Returns the server's response in the class that the item was given as."""
+    return written if item.cls is None else codec.decode(item.cls, written)
 
 
 @contextmanager

@@ -7,6 +7,7 @@ from copy import copy
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, cast, overload
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.resources import Resource, ResourceTable
@@ -21,14 +22,19 @@ from kube.client import mistakes, models
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, RequestOptions, Transport, Verb
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind, T, is_user_class
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClient
 from kube.sdk.kinds import KindResolver
 
 if TYPE_CHECKING:
+    from kube.client.classes import codec
+    from kube.client.classes import transport as class_transport
+    from kube.client.classes.model import CustomResource
     from kube.sdk import conditions, convert, manifests, owners, sources
 else:
     # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
+    class_transport = LazyModule("kube.client.classes.transport")
+    codec = LazyModule("kube.client.classes.codec")
     convert = LazyModule("kube.sdk.convert")
     sources = LazyModule("kube.sdk.sources")
     conditions = LazyModule("kube.sdk.conditions")
@@ -37,8 +43,8 @@ else:
 
 Object = HasMetadata | Mapping[str, Any]
 """A typed object, or a dict with Kubernetes JSON field names."""
-Source = Object | str | bytes | os.PathLike[str] | Iterable["Source"]
-"""The objects to apply: a typed object, a dict, YAML or JSON, a file or directory path, or a list of these."""
+Source = Object | type["CustomResource"] | str | bytes | os.PathLike[str] | Iterable["Source"]
+"""The objects to apply: a typed object, a dict, a ``CustomResource`` class (for its CRD), YAML or JSON, a file or directory path, or a list of these."""
 Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
 """An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
 
@@ -74,7 +80,7 @@ class ObjectClient(TypedClient):
     @overload
     async def get(
         self,
-        kind: Kind[T],
+        kind: Target[T],
         name: str = "",
         *,
         namespace: str | None = None,
@@ -83,7 +89,7 @@ class ObjectClient(TypedClient):
     @overload
     async def get(
         self,
-        kind: Kind[T],
+        kind: Target[T],
         name: str = "",
         *,
         namespace: str | None = None,
@@ -92,7 +98,7 @@ class ObjectClient(TypedClient):
     ) -> T | None: ...
     async def get(
         self,
-        kind: Kind[T],
+        kind: Target[T],
         name: str = "",
         *,
         namespace: str | None = None,
@@ -104,7 +110,8 @@ class ObjectClient(TypedClient):
         """
         known: Any = kind
         if not name:
-            known, name, namespace = await self._resolve_target(kind, name, namespace)
+            resource, name, namespace = await self._resolve_target(kind, name, namespace)
+            known = get_user_class(kind) or resource
         try:
             found: T = await super().get(known, name, namespace=namespace, resource_version=resource_version)
         except NotFoundError:
@@ -135,7 +142,8 @@ class ObjectClient(TypedClient):
         """
         if owner is not None:
             (item,) = sources.read_objects([obj])
-            obj = (await self._add_owner_reference(item, owner, namespace)).tree
+            tree = (await self._add_owner_reference(item, owner, namespace)).tree
+            obj = tree if item.cls is None else codec.decode_tree(item.cls, tree)
         return await super().create(
             obj,
             namespace=namespace,
@@ -144,6 +152,54 @@ class ObjectClient(TypedClient):
             field_validation=field_validation,
         )
 
+    @overload
+    async def apply(
+        self,
+        source: "type[CustomResource]",
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[CustomResourceDefinition]: ...
+    @overload
+    async def apply(
+        self,
+        source: T,
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[T]: ...
+    @overload
+    async def apply(
+        self,
+        source: Iterable[T],
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[T, ...]: ...
+    @overload
+    async def apply(
+        self,
+        source: Source,
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[Any, ...]: ...
     async def apply(
         self,
         source: Source,
@@ -156,7 +212,8 @@ class ObjectClient(TypedClient):
         owner: HasMetadata | None = None,
     ) -> tuple[Any, ...]:
         """Creates or updates objects with server-side apply and returns them in the order of ``source``. The
-        source is a dict, a typed object, a YAML or JSON string, a file or directory path, or a list of these.
+        source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file
+        or directory path, or a list of these.
 
         Namespaces and CRDs are applied first. ``namespace`` is the default for objects without one, and
         ``force`` takes ownership of fields from other managers. If the source is invalid, raises ApiError
@@ -186,6 +243,28 @@ class ObjectClient(TypedClient):
         resource = await self._kinds.resolve_gvk(*item.type)
         return item._replace(tree=owners.with_controller_reference(item.tree, resource, owner, namespace))
 
+    @overload
+    async def create_from_manifest(
+        self, text: T, *, namespace: str | None = None, dry_run: bool = False, source: str = "the manifest"
+    ) -> tuple[T]: ...
+    @overload
+    async def create_from_manifest(
+        self,
+        text: Iterable[T],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        source: str = "the manifest",
+    ) -> tuple[T, ...]: ...
+    @overload
+    async def create_from_manifest(
+        self,
+        text: Source,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        source: str = "the manifest",
+    ) -> tuple[Any, ...]: ...
     async def create_from_manifest(
         self,
         text: Source,
@@ -241,7 +320,7 @@ class ObjectClient(TypedClient):
             patch = models.to_manifest(patch)
         with mistakes.annotate_patch_errors(patch, resource, subresource):
             return await super().patch(
-                resource,
+                get_user_class(kind) or resource,
                 name,
                 patch,
                 type=type,
@@ -272,7 +351,7 @@ class ObjectClient(TypedClient):
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
         try:
             return await super().delete(
-                resource,
+                get_user_class(kind) or resource,
                 name,
                 namespace=namespace,
                 grace_period_seconds=grace_period_seconds,
@@ -316,10 +395,11 @@ class ObjectClient(TypedClient):
         *,
         reason: str = "",
         message: str = "",
-        fields: Mapping[str, Any] | None = None,
+        fields: Mapping[str, Any] | Struct | None = None,
     ) -> T:
         """Sets a status condition for the object's current generation. A ``status`` of None means Unknown.
-        ``fields`` holds other status fields to set in the same request.
+        ``fields`` holds other status fields to set in the same request: a dict with JSON names, or an instance
+        of the status class, all of whose fields are set unless they are None or empty by default.
 
         Writes nothing if the status already has these values. Raises ConflictError if the object has changed
         since it was read.
@@ -337,8 +417,13 @@ class ObjectClient(TypedClient):
         }
         if obj.metadata.generation:
             condition["observedGeneration"] = obj.metadata.generation
-        tree = convert.to_dict(cast("Any", obj))
-        patch = conditions.build_status_patch(tree, condition, fields or {}, self.clock.now())
+        stored = obj
+        if isinstance(transport := self._get_transport_for(obj.__class__), class_transport.ClassTransport):
+            # The patch replaces all conditions, and the class may show only a part of them.
+            resource, _, namespace = await self._resolve_target(obj, "", None)
+            stored = await transport.read_stored(obj, resource, namespace) or obj
+        others = {key: value for key, value in codec.to_tree(fields or {}).items() if key != "conditions"}
+        patch = conditions.build_status_patch(codec.to_tree(stored), condition, others, self.clock.now())
         return obj if patch is None else await self.patch(obj, patch, type="merge", subresource="status")
 
     async def scale(
@@ -407,8 +492,11 @@ class ObjectClient(TypedClient):
             kind, _, name = given.partition("/")
             resource = await self.discover(kind)
         elif isinstance(given, type) or not hasattr(given, "metadata"):
+            models.reject_foreign_object(given)
             resource = await self.discover(given)
         else:
+            if not (hasattr(given, "api_version") and hasattr(given.metadata, "namespace")):
+                models.reject_foreign_object(given)
             resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
             name, namespace = given.metadata.name, namespace or given.metadata.namespace
         if not name:
@@ -467,17 +555,22 @@ class ObjectClient(TypedClient):
             mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)
             raise
         except (ApiError, AttributeError, TypeError) as error:
-            if getattr(error, "code", 400) == 400 and (
-                better := mistakes.explain_invalid_object(obj, type(obj))
+            if (
+                getattr(error, "code", 400) == 400
+                and not is_user_class(type(obj))
+                and (better := mistakes.explain_invalid_object(obj, type(obj)))
             ):
                 raise better from None
             raise
         return self._report_warnings_and_track_crd(written, options, warnings)
 
     async def _discover_object_kind(self, obj: Any) -> None:
-        if isinstance(obj, type) or not hasattr(obj, "api_version"):
+        models.reject_foreign_object(obj)
+        if is_user_class(type(obj)):
+            codec.inspect_class(type(obj))
+        if not (hasattr(obj, "api_version") and hasattr(obj, "metadata")) or isinstance(obj, type):
             raise TypeError(
-                f"pass a dict or an object, not {type(obj).__name__}: apply takes strings, paths and lists"
+                f"pass a dict or an object, not {type(obj).__name__}: apply takes classes, strings, paths and lists"
             )
         await self._kinds.resolve_gvk(obj.api_version, obj.kind)
 
@@ -490,7 +583,12 @@ class ObjectClient(TypedClient):
         options: RequestOptions,
         **more: Any,
     ) -> Any:
-        known = kind if isinstance(kind, type | Resource) else await self.discover(kind)
+        known: Kind[Any] = kind
+        if not isinstance(kind, Resource) and not (
+            isinstance(kind, type) and kind in self._resources_by_type
+        ):
+            resource = await self.discover(kind)
+            known = get_user_class(kind) or get_user_class(more.get("body")) or resource
         warnings: list[str] = []
         try:
             result = await super()._send_named_request(
@@ -517,7 +615,16 @@ class ObjectClient(TypedClient):
     async def _send_collection_request(
         self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
     ) -> ObjectList[Any]:
-        return await super()._send_collection_request(verb, await self.discover(kind), namespace, options)
+        resource = await self.discover(kind)
+        return await super()._send_collection_request(
+            verb, get_user_class(kind) or resource, namespace, options
+        )
+
+
+def get_user_class(target: object) -> type[Any] | None:
+    """Returns the user's class if the target is one, or an instance of one."""
+    cls = target if isinstance(target, type) else type(target)
+    return cls if is_user_class(cls) else None
 
 
 def treat_bare_name_as_pod(target: Any) -> Any:

@@ -1,19 +1,24 @@
 """Adapts a user's reconcile function to a controller that a ``ControllerManager`` can run."""
 
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
 from kube.api.resources import Resource
 from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.logging import USER, get_logger
+from kube.client.classes import codec
+from kube.client.classes.transport import report_mismatch
+from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
+from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.sdk.client import Client
 
-Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
+Reconcile = Callable[[T, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
-WatchPredicate = Callable[[Any, Any], object]
+WatchPredicate = Callable[[T, Any], object]
 """Takes an object that the controller manages and a watched object that has changed. Returns whether the
 managed object should be reconciled.
 """
@@ -31,11 +36,12 @@ class FunctionReconciler:
         environment: Environment,
         client: Client,
         resource: Resource,
-        reconcile: Reconcile,
+        reconcile: Reconcile[Any],
         *,
+        cls: type[Any] | None,
         owns: Sequence[Resource],
-        watches: Sequence[tuple[Resource, WatchPredicate]],
-        finalizers: Mapping[str, Reconcile],
+        watches: Sequence[tuple[Resource, type[Any] | None, WatchPredicate[Any]]],
+        finalizers: Mapping[str, Reconcile[Any]],
         name: str,
         workers: int,
     ) -> None:
@@ -44,6 +50,10 @@ class FunctionReconciler:
         self._cache = environment.listers.lister(resource.gvr)
         self._client = client
         self._resource = resource
+        self._cls = cls
+        """The user's class for the kind, or None."""
+        self._converted: dict[str, tuple[Any, Any]] = {}
+        """Each cached object with its instance of the class, so that a change converts only what is new."""
         self._reconcile = reconcile
         self._owns = owns
         self._watches = watches
@@ -55,8 +65,8 @@ class FunctionReconciler:
             Watch(self._resource.gvr, own_key),
             *(Watch(each.gvr, self._owner_keys) for each in self._owns),
             *(
-                Watch(each.gvr, partial(self._find_affected_keys, concerns))
-                for each, concerns in self._watches
+                Watch(each.gvr, partial(self._find_affected_keys, cls, concerns))
+                for each, cls, concerns in self._watches
             ),
         )
 
@@ -71,22 +81,46 @@ class FunctionReconciler:
                 elif meta.namespace:
                     yield f"{meta.namespace}/{owner.name}"
 
-    def _find_affected_keys(self, concerns: WatchPredicate, old: Any, new: Any) -> list[str]:
+    def _find_affected_keys(
+        self, cls: type | None, concerns: WatchPredicate[Any], old: Any, new: Any
+    ) -> list[str]:
         # Ignore events from the initial lists, because every object is queued at startup anyway.
         if not self._has_started:
             return []
         states = [each for each in (old, new) if each is not None]
         try:
-            found = [obj for obj in self._cache if any(concerns(obj, each) for each in states)]
+            states = states if cls is None else [codec.decode(cls, each) for each in states]
+            found = [obj for obj in self._list_cached() if any(concerns(obj, each) for each in states)]
+        except ClassMismatchError as error:
+            report_mismatch(error)
+            found = list(self._cache)
         except Exception:  # noqa: BLE001  # a failure on one object must not make other objects miss the change
             _LOG.exception("a watch predicate failed, so all objects are reconciled", controller=self.name)
             found = list(self._cache)
         return [meta_namespace_key(obj) for obj in found]
 
+    def _list_cached(self) -> Iterable[Any]:
+        """Returns the cached objects in the user's class, without those that don't fit it."""
+        if self._cls is None:
+            return self._cache
+        earlier, self._converted = self._converted, {}
+        for obj in self._cache:
+            known = earlier.get(key := meta_namespace_key(obj))
+            with suppress(ClassMismatchError):  # the object's own reconcile reports it
+                self._converted[key] = (
+                    known if known and known[0] is obj else (obj, codec.decode(self._cls, obj))
+                )
+        return [converted for _, converted in self._converted.values()]
+
     async def reconcile(self, key: str) -> Result:
         self._has_started = True
         namespace, _, name = key.rpartition("/")
-        obj: Any = await self._client.get(self._resource, name, namespace=namespace, missing_ok=True)
+        try:
+            kind = self._cls or self._resource
+            obj: Any = await self._client.get(kind, name, namespace=namespace, missing_ok=True)
+        except ClassMismatchError as error:  # no retry, because only a change of the object can help
+            report_mismatch(error)
+            return Result()
         if obj is None:
             return Result()
         if obj.metadata.deletion_timestamp is not None:
@@ -109,7 +143,7 @@ class FunctionReconciler:
                 return result
         return Result()
 
-    async def _call_user_function(self, function: Reconcile, obj: Any) -> Result:
+    async def _call_user_function(self, function: Reconcile[Any], obj: Any) -> Result:
         delay = await function(obj, self._client)
         if delay is None:
             return Result()

@@ -4,6 +4,7 @@ strings, files, directories, and lists of these.
 Modelled on the resource builder in k8s.io/cli-runtime.
 """
 
+import builtins
 import inspect
 import os
 import re
@@ -17,8 +18,9 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.client import manifest, models
+from kube.client.classes import codec
 from kube.client.documents import DocumentError, ManifestDocument, parse_manifest_documents
-from kube.client.kinds import resource_for_kind
+from kube.client.kinds import is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object, warn_of_str_in_secret_data
 from kube.sdk import convert
 
@@ -46,6 +48,8 @@ class ManifestItem(NamedTuple):
 
     tree: Mapping[str, Any]
     place: SourceLocation | None = None
+    cls: "builtins.type[Any] | None" = None
+    """The user's class that the object was given as, and is returned as."""
 
     @property
     def type(self) -> tuple[str, str]:
@@ -96,6 +100,10 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
         yield from _flatten_lists(source, None)
     elif models.is_kubernetes_client_model(source):
         yield from _flatten_lists(models.to_manifest(source), None)
+    elif is_user_class(source):
+        yield from _build_crds([source])
+    elif is_user_class(type(source)):
+        yield ManifestItem(codec.to_checked_tree(source), cls=type(source))
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
         try:
             serializer.decode(type(source), serializer.encode(source))
@@ -103,13 +111,30 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
             raise explain_invalid_object(source, type(source)) or bad_request(str(error)) from None
         warn_of_str_in_secret_data(source)
         yield from _flatten_lists(convert.to_apply_configuration(source), None)
-    elif isinstance(source, Iterable):
-        for each in source:
-            yield from read_objects(each, name)
     else:
+        yield from _read_iterable(source, name)
+
+
+def _read_iterable(source: Any, name: str) -> Iterator[ManifestItem]:
+    models.reject_foreign_object(source)  # a pydantic model is iterable
+    if not isinstance(source, Iterable):
         raise TypeError(
-            f"pass a dict, an object such as a Pod, YAML or JSON text, a path or a list of these, not {source!r}"
+            "pass a dict, an object such as a Pod, a CustomResource class, YAML or JSON text, a path or a list "
+            f"of these, not {source!r}"
         )
+    sources = list(source)
+    classes = [each for each in sources if is_user_class(each)]
+    for each in sources:
+        yield from _build_crds(classes, only=each) if is_user_class(each) else read_objects(each, name)
+
+
+def _build_crds(classes: list[type], only: type | None = None) -> Iterator[ManifestItem]:
+    """Yields the CRDs of the classes. Versions of one kind share a CRD, or each would replace the other's."""
+    from kube.sdk.crd import definition  # noqa: PLC0415  # lazy import: slow to import
+
+    for versions in definition.group_versions(classes):
+        if only is None or only in versions:
+            yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)))
 
 
 def _read_file(file: Any, name: str) -> Iterator[ManifestItem]:

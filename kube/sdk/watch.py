@@ -94,7 +94,7 @@ class ResumingWatch(Watch[T]):
         self._saw_event, self._limited_retries = True, 0
         if not self._position:
             if event.type != "BOOKMARK" or _INITIAL_EVENTS_END not in metadata.annotations:
-                self._initial.append(event)
+                self._initial += () if event.type == "BOOKMARK" else (event,)
                 return
             self._ready.extend(self._initial if self._wants_state else ())
             self._initial = []

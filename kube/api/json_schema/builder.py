@@ -195,7 +195,7 @@ class SchemaBuilder:
         ]
         properties |= {field.json: self._property_schema(field, texts) for field in fields}
         body: Schema = _add_description({"type": "object"}, texts.description)
-        if required := sorted(_required_field_names(key, fields)):
+        if required := sorted(required_field_names(key, fields)):
             body["required"] = required
         if properties:
             body["properties"] = dict(sorted(properties.items()))
@@ -272,7 +272,7 @@ def _add_description(body: Schema, text: str) -> Schema:
     return body
 
 
-def _required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
+def required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
     names = {field.json for field in fields if field.presence in _ALWAYS_ENCODED}
     names |= set(ALSO_REQUIRED.get(key, "").split())
     return names - set(NOT_REQUIRED.get(key, "").split())
@@ -304,7 +304,7 @@ def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
     """
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
-        return {} if _required_field_names(f"{kind.package}.{kind.name}", fields) else {"default": {}}
+        return {} if required_field_names(f"{kind.package}.{kind.name}", fields) else {"default": {}}
     return (
         {"default": _GO_ZERO_VALUES[kind.name]} if kind.name in _GO_ZERO_VALUES and "enum" not in body else {}
     )

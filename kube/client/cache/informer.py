@@ -26,7 +26,7 @@ from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Change, Indexer, IndexFunction
 from kube.client.interface import Transport
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind, T, is_user_class
 from kube.client.typed import Selector, TypedClient, build_request_options
 
 INBOX_SIZE: Final = 256
@@ -252,11 +252,11 @@ class Informer(SharedInformer[T]):
         try:
             selection = ListWatchScope(client.resource(kind), *self._scope)
         except LookupError:
-            if not isinstance(kind, str):
+            if not (isinstance(kind, str) or is_user_class(kind)):
                 raise
             selection, self._discover = None, partial(client.discover, kind)
         super().__init__(
-            client.transport,
+            client._get_transport_for(kind),  # noqa: SLF001  # internal API
             selection,
             clock=clock if clock is not None else SystemClock(),
             rng=rng if rng is not None else SeededRandom.system(),

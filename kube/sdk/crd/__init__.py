@@ -1,0 +1,1 @@
+"""Generates a CustomResourceDefinition from a ``CustomResource`` class."""
