@@ -206,6 +206,27 @@ def declared(package: str) -> list[str]:
     return list(ordered)
 
 
+def parameter_type(text: str) -> str:
+    """Widens an attribute's type to what its constructor takes: a list for a tuple, and any string for a quantity
+    or a time. ``Sequence`` would let a string pass for a list of strings.
+    """
+    text = re.sub(r"\b(Quantity|Time|MicroTime|Duration)\b", "str", text)
+    return re.sub(r"tuple\[([^\[\]]+), \.\.\.\]", r"tuple[\1, ...] | list[\1]", text)
+
+
+def render_constructor(package: str, name: str) -> Iterator[str]:
+    """Declares the constructor for type checkers, if it takes more than the types of the attributes."""
+    lines = (declaration(package, name, field) for field in schema.fields_of(package, name))
+    attributes = [line.strip().partition(" = ")[0] for line in lines]
+    parameters = [parameter_type(each) for each in attributes]
+    if parameters != attributes:
+        type_meta = ["kind: str", "api_version: str"] if schema.has_type_meta(package, name) else []
+        listed = ", ".join(f"{each} = ..." for each in (*type_meta, *parameters))
+        yield ""
+        yield "    if TYPE_CHECKING:"
+        yield f"        def __init__(self, *, {listed}) -> None: ..."
+
+
 def render_type(package: str, name: str) -> Iterator[str]:
     fields = schema.fields_of(package, name)
     renamed = {attribute_name(f.json): f.json for f in fields if attribute_name(f.json) != f.json}
@@ -223,6 +244,7 @@ def render_type(package: str, name: str) -> Iterator[str]:
         yield f'    api_version: str = always("{version}")' if version else '    api_version: str = ""'
     for field in fields:
         yield declaration(package, name, field)
+    yield from render_constructor(package, name)
     maps = [attribute_name(f.json) for f in fields if f.presence == "map-omitempty"]
     raws = [attribute_name(f.json) for f in fields if f.presence == "pointer" and f.type.name == "Raw"]
     if maps or raws:
@@ -240,7 +262,7 @@ def render_type(package: str, name: str) -> Iterator[str]:
 
 IMPORTS = (
     ("collections.abc", ("Mapping",)),
-    ("typing", ("Any",)),
+    ("typing", ("TYPE_CHECKING", "Any")),
     ("msgspec", ("Raw",)),
     ("msgspec.structs", ("force_setattr",)),
     ("kube.apimachinery.meta.hints", ("install_attribute_hints",)),

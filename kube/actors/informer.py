@@ -7,7 +7,7 @@ import asyncio
 import contextlib
 import contextvars
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
@@ -15,6 +15,7 @@ from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
 from kube.base.callbacks import require_non_async_function
 from kube.base.logging import get_logger
+from kube.base.on_demand import LazyModule
 from kube.client.cache.informer import Listener, SharedInformer
 from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
@@ -22,7 +23,12 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.cache.reflector import Reflector
 from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
-from kube.client.kinds import Kind, T, resolve_resource
+from kube.client.kinds import Kind, T, is_user_class, resolve_resource
+
+if TYPE_CHECKING:
+    from kube.client.classes import transport as class_transport
+else:
+    class_transport = LazyModule("kube.client.classes.transport")
 
 __all__ = [
     "Handler",
@@ -221,8 +227,9 @@ class InformerFactory:
         self._transport = transport
         self._resources = resources
         self._detector = detector
-        self._informers: dict[tuple[str, str, str], Informer[Any]] = {}
-        self._tasks: dict[tuple[str, str, str], asyncio.Task[None]] = {}
+        self._informers: dict[tuple[object, ...], Informer[Any]] = {}
+        """The informers by (group, version, plural), followed by the class if it is a user's."""
+        self._tasks: dict[tuple[object, ...], asyncio.Task[None]] = {}
         labels = "name", "group", "version", "resource"
         self._queued = context.metrics.gauge(
             "informer_queued_items", "Changes that are not in the cache yet.", labels
@@ -238,13 +245,17 @@ class InformerFactory:
         unknown kind.
         """
         resource = resolve_resource(self._resources, kind)
-        informer = self._informers.get(resource.gvr)
+        key = (*resource.gvr, kind) if is_user_class(kind) else resource.gvr
+        informer = self._informers.get(key)
         if informer is None:
-            informer = self._informers[resource.gvr] = self._start_informer(resource)
+            informer = self._informers[key] = self._start_informer(resource, key)
         return informer
 
-    def _start_informer(self, resource: Resource) -> Informer[Any]:
-        informer: Informer[Any] = Informer(self._context, self._transport, ListWatchScope(resource))
+    def _start_informer(self, resource: Resource, key: tuple[object, ...]) -> Informer[Any]:
+        transport = self._transport
+        if is_user_class(cls := key[-1]):
+            transport = class_transport.ClassTransport(transport, cls, {})
+        informer: Informer[Any] = Informer(self._context, transport, ListWatchScope(resource))
         labels = self._metric_labels(resource)
         self._queued.add_callback_series(lambda: informer.queued_messages, *labels)
         self._versions.add_callback_series(
@@ -256,7 +267,7 @@ class InformerFactory:
         # Start the informer in an empty contextvars context, so that it doesn't inherit the context of the
         # message that this actor is currently handling.
         start = self._context.tasks.start
-        task = self._tasks[resource.gvr] = contextvars.Context().run(
+        task = self._tasks[key] = contextvars.Context().run(
             start, informer.run(), name=f"informer {resource.group_resource}"
         )
         task.add_done_callback(lambda _: self._on_informer_done(resource, informer))
@@ -268,16 +279,16 @@ class InformerFactory:
         Set ``is_deleted`` if the resource's objects were deleted too. Handlers then receive a deletion for
         each object still in the cache, in case the watch has not reported it yet.
         """
-        informer = self._informers.pop(resource.gvr, None)
-        if informer is not None:
-            self._tasks.pop(resource.gvr).cancel()
+        for key in [each for each in self._informers if each[:3] == resource.gvr]:
+            informer = self._informers.pop(key)
+            self._tasks.pop(key).cancel()
             self._remove_metrics(resource)
             if is_deleted:
                 self._context.tasks.start(informer.clear_cache(), name=f"empty {resource.group_resource}")
 
     def _on_informer_done(self, resource: Resource, informer: Informer[Any]) -> None:
         """Removes a stopped informer's metrics, which would otherwise look like those of a stuck cache."""
-        if self._informers.get(resource.gvr) is informer:
+        if informer in self._informers.values():
             self._remove_metrics(resource)
 
     def _remove_metrics(self, resource: Resource) -> None:

@@ -5,11 +5,13 @@ Source: k8s.io/apimachinery/pkg/watch. On the wire an event is `meta.v1.WatchEve
 
 from __future__ import annotations
 
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 
 from kube.base.cause import Cause
+
+EventType = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"]
 
 ADDED: Final = "ADDED"
 MODIFIED: Final = "MODIFIED"
@@ -32,7 +34,7 @@ class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
     `cause` is for tracing, and is never serialized.
     """
 
-    type: str
+    type: EventType
     """`ADDED`, `MODIFIED`, `DELETED`, `BOOKMARK` or `ERROR`."""
     object: T
     """The object after the change, or its last state if it was deleted."""

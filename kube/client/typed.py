@@ -5,7 +5,7 @@ waiting except through its transport.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal, overload
 
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import Binding, Pod
@@ -26,6 +26,8 @@ from kube.client.interface import (
 from kube.client.kinds import Kind, T, is_user_class, resolve_resource, resource_for_kind
 
 if TYPE_CHECKING:
+    from kube.api.types.authentication_v1 import TokenRequest
+    from kube.api.types.autoscaling_v1 import Scale
     from kube.client.classes import transport as class_transport
 else:
     class_transport = LazyModule("kube.client.classes.transport")
@@ -46,6 +48,9 @@ PatchBody = Patch | bytes | Mapping[str, Any] | Sequence[Any]
 """A ``Patch`` with an explicit type, or just the patch's JSON as bytes, a dict or a list."""
 
 PropagationPolicy = Literal["Background", "Foreground", "Orphan"]
+
+WholeObjectSubresource = Literal["approval", "ephemeralcontainers", "finalize", "resize", "status"]
+"""The subresources that return the object itself."""
 
 Selector = str | Mapping[str, str]
 """A selector string in kubectl's syntax, or a mapping of the required label or field values."""
@@ -205,6 +210,39 @@ class TypedClient:
         written: T = await self._send_write("create", obj, namespace, options)
         return written
 
+    @overload
+    async def create_subresource(
+        self,
+        kind: Kind[Any],
+        name: str,
+        subresource: Literal["token"],
+        body: "TokenRequest",
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+    ) -> "TokenRequest": ...
+    @overload
+    async def create_subresource(
+        self,
+        kind: Kind[Any],
+        name: str,
+        subresource: Literal["binding", "eviction"],
+        body: object,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+    ) -> Status: ...
+    @overload
+    async def create_subresource(
+        self,
+        kind: Kind[Any],
+        name: str,
+        subresource: str,
+        body: object,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+    ) -> Any: ...
     async def create_subresource(
         self,
         kind: Kind[Any],
@@ -221,6 +259,18 @@ class TypedClient:
             "create", kind, name, namespace, options, subresource=subresource, body=body
         )
 
+    @overload
+    async def get_subresource(
+        self, kind: Kind[Any], name: str, subresource: Literal["scale"], *, namespace: str | None = None
+    ) -> "Scale": ...
+    @overload
+    async def get_subresource(
+        self, kind: Kind[T], name: str, subresource: WholeObjectSubresource, *, namespace: str | None = None
+    ) -> T: ...
+    @overload
+    async def get_subresource(
+        self, kind: Kind[Any], name: str, subresource: str, *, namespace: str | None = None
+    ) -> Any: ...
     async def get_subresource(
         self, kind: Kind[Any], name: str, subresource: str, *, namespace: str | None = None
     ) -> Any:
@@ -229,6 +279,28 @@ class TypedClient:
             "get", kind, name, namespace, NO_OPTIONS, subresource=subresource
         )
 
+    @overload
+    async def update_subresource(
+        self,
+        kind: Kind[Any],
+        name: str,
+        subresource: str,
+        body: T,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+    ) -> T: ...
+    @overload
+    async def update_subresource(
+        self,
+        kind: Kind[Any],
+        name: str,
+        subresource: str,
+        body: Mapping[str, Any],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+    ) -> Any: ...
     async def update_subresource(
         self,
         kind: Kind[Any],
@@ -352,12 +424,13 @@ class TypedClient:
 
     # Subresources with their own request types
 
-    def bind(self, binding: Binding, *, dry_run: bool = False) -> Coroutine[Any, Any, Any]:
+    def bind(self, binding: Binding, *, dry_run: bool = False) -> Coroutine[Any, Any, Status]:
         """Binds the pod named in the Binding's metadata to the target node."""
         metadata = binding.metadata
         options = _build_write_options(dry_run)
+        kind: Kind[Any] = Pod
         return self._send_named_request(
-            "create", Pod, metadata.name, metadata.namespace, options, subresource="binding", body=binding
+            "create", kind, metadata.name, metadata.namespace, options, subresource="binding", body=binding
         )
 
     # Resources

@@ -123,7 +123,7 @@ class ObjectClient(TypedClient):
     async def get_scale(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> Scale:
         """Returns the scale subresource of a workload or custom resource."""
         resource, name, namespace = await self._resolve_scalable_target(kind, name, namespace)
-        return cast("Scale", await self.get_subresource(resource, name, "scale", namespace=namespace))
+        return await self.get_subresource(resource, name, "scale", namespace=namespace)
 
     # Writing
 
@@ -291,6 +291,36 @@ class ObjectClient(TypedClient):
             )
         )
 
+    @overload
+    async def patch(
+        self,
+        kind: Target[Any],
+        name: str | PatchBody,
+        patch: PatchBody | None = None,
+        *,
+        type: PatchName | None = None,
+        namespace: str | None = None,
+        subresource: Literal["scale"],
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        force: bool = False,
+    ) -> Scale: ...
+    @overload
+    async def patch(
+        self,
+        kind: Target[T],
+        name: str | PatchBody,
+        patch: PatchBody | None = None,
+        *,
+        type: PatchName | None = None,
+        namespace: str | None = None,
+        subresource: str = "",
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        force: bool = False,
+    ) -> T: ...
     async def patch(
         self,
         kind: Target[T],
@@ -304,7 +334,7 @@ class ObjectClient(TypedClient):
         field_manager: str = "",
         field_validation: str = "",
         force: bool = False,
-    ) -> T:
+    ) -> T | Scale:
         """Patches an object: ``patch("pod", "web", changes)`` or ``patch(obj, changes)``. If ``type`` is
         omitted, a list is a JSON patch and a dict is a strategic merge patch (a merge patch for custom
         resources). The type ``apply`` requires ``field_manager``.
@@ -372,7 +402,7 @@ class ObjectClient(TypedClient):
         grace_period_seconds: int | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
-    ) -> Any:
+    ) -> Status:
         """Evicts a pod, given as an object or by name. Raises ApiError (429) if a PodDisruptionBudget forbids
         the eviction.
         """
@@ -457,10 +487,9 @@ class ObjectClient(TypedClient):
         resource, name, namespace = await self._resolve_scalable_target(
             kind, name, namespace or scale.metadata.namespace
         )
-        written = await self.update_subresource(
+        return await self.update_subresource(
             resource, name, "scale", scale, namespace=namespace, dry_run=dry_run
         )
-        return cast("Scale", written)
 
     async def _resolve_scalable_target(
         self, given: Any, name: str, namespace: str | None

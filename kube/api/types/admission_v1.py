@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec import Raw
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
@@ -44,6 +45,9 @@ class AdmissionResponse(ApiStruct, frozen=True, kw_only=True, rename={"patch_typ
     patch_type: str | None = None
     audit_annotations: Mapping[str, str] = EMPTY_MAP
     warnings: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, uid: str = ..., allowed: bool = ..., status: meta_v1.Status | None = ..., patch: bytes = ..., patch_type: str | None = ..., audit_annotations: Mapping[str, str] = ..., warnings: tuple[str, ...] | list[str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.audit_annotations and self.audit_annotations is not EMPTY_MAP:

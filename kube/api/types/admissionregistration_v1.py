@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -13,6 +14,9 @@ class Rule(ApiStruct, frozen=True, kw_only=True, rename={"api_groups": "apiGroup
     resources: tuple[str, ...] = ()
     scope: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, api_groups: tuple[str, ...] | list[str] = ..., api_versions: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., scope: str | None = ...) -> None: ...
+
 
 class ValidatingAdmissionPolicySpec(ApiStruct, frozen=True, kw_only=True, rename={"param_kind": "paramKind", "match_constraints": "matchConstraints", "failure_policy": "failurePolicy", "audit_annotations": "auditAnnotations", "match_conditions": "matchConditions"}):
     param_kind: ParamKind | None = None
@@ -23,11 +27,17 @@ class ValidatingAdmissionPolicySpec(ApiStruct, frozen=True, kw_only=True, rename
     match_conditions: tuple[MatchCondition, ...] = ()
     variables: tuple[Variable, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, param_kind: ParamKind | None = ..., match_constraints: MatchResources | None = ..., validations: tuple[Validation, ...] | list[Validation] = ..., failure_policy: str | None = ..., audit_annotations: tuple[AuditAnnotation, ...] | list[AuditAnnotation] = ..., match_conditions: tuple[MatchCondition, ...] | list[MatchCondition] = ..., variables: tuple[Variable, ...] | list[Variable] = ...) -> None: ...
+
 
 class ValidatingAdmissionPolicyStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_generation": "observedGeneration", "type_checking": "typeChecking"}):
     observed_generation: Int64 = 0
     type_checking: TypeChecking | None = None
     conditions: tuple[meta_v1.Condition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 = ..., type_checking: TypeChecking | None = ..., conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
 
 
 class ValidatingAdmissionPolicy(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -41,6 +51,9 @@ class ValidatingAdmissionPolicy(ApiStruct, frozen=True, kw_only=True, rename={"a
 class TypeChecking(ApiStruct, frozen=True, kw_only=True, rename={"expression_warnings": "expressionWarnings"}):
     expression_warnings: tuple[ExpressionWarning, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, expression_warnings: tuple[ExpressionWarning, ...] | list[ExpressionWarning] = ...) -> None: ...
+
 
 class ExpressionWarning(ApiStruct, frozen=True, kw_only=True, rename={"field_ref": "fieldRef"}):
     field_ref: str = always("")
@@ -52,6 +65,9 @@ class ValidatingAdmissionPolicyList(ApiStruct, frozen=True, kw_only=True, rename
     api_version: str = always("admissionregistration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ValidatingAdmissionPolicy, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ValidatingAdmissionPolicy, ...] | list[ValidatingAdmissionPolicy] = ...) -> None: ...
 
 
 class ParamKind(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -82,6 +98,9 @@ class ValidatingAdmissionPolicyBindingSpec(ApiStruct, frozen=True, kw_only=True,
     match_resources: MatchResources | None = None
     validation_actions: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, policy_name: str = ..., param_ref: ParamRef | None = ..., match_resources: MatchResources | None = ..., validation_actions: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class ValidatingAdmissionPolicyBinding(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ValidatingAdmissionPolicyBinding")
@@ -95,6 +114,9 @@ class ValidatingAdmissionPolicyBindingList(ApiStruct, frozen=True, kw_only=True,
     api_version: str = always("admissionregistration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ValidatingAdmissionPolicyBinding, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ValidatingAdmissionPolicyBinding, ...] | list[ValidatingAdmissionPolicyBinding] = ...) -> None: ...
 
 
 class ParamRef(ApiStruct, frozen=True, kw_only=True, rename={"parameter_not_found_action": "parameterNotFoundAction"}):
@@ -111,6 +133,9 @@ class MatchResources(ApiStruct, frozen=True, kw_only=True, rename={"namespace_se
     exclude_resource_rules: tuple[NamedRuleWithOperations, ...] = ()
     match_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, namespace_selector: meta_v1.LabelSelector | None = ..., object_selector: meta_v1.LabelSelector | None = ..., resource_rules: tuple[NamedRuleWithOperations, ...] | list[NamedRuleWithOperations] = ..., exclude_resource_rules: tuple[NamedRuleWithOperations, ...] | list[NamedRuleWithOperations] = ..., match_policy: str | None = ...) -> None: ...
+
 
 class NamedRuleWithOperations(ApiStruct, frozen=True, kw_only=True, rename={"resource_names": "resourceNames", "api_groups": "apiGroups", "api_versions": "apiVersions"}):
     resource_names: tuple[str, ...] = ()
@@ -120,12 +145,18 @@ class NamedRuleWithOperations(ApiStruct, frozen=True, kw_only=True, rename={"res
     resources: tuple[str, ...] = ()
     scope: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, resource_names: tuple[str, ...] | list[str] = ..., operations: tuple[str, ...] | list[str] = ..., api_groups: tuple[str, ...] | list[str] = ..., api_versions: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., scope: str | None = ...) -> None: ...
+
 
 class ValidatingWebhookConfiguration(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ValidatingWebhookConfiguration")
     api_version: str = always("admissionregistration.k8s.io/v1")
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     webhooks: tuple[ValidatingWebhook, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., webhooks: tuple[ValidatingWebhook, ...] | list[ValidatingWebhook] = ...) -> None: ...
 
 
 class ValidatingWebhookConfigurationList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -134,6 +165,9 @@ class ValidatingWebhookConfigurationList(ApiStruct, frozen=True, kw_only=True, r
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ValidatingWebhookConfiguration, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ValidatingWebhookConfiguration, ...] | list[ValidatingWebhookConfiguration] = ...) -> None: ...
+
 
 class MutatingWebhookConfiguration(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("MutatingWebhookConfiguration")
@@ -141,12 +175,18 @@ class MutatingWebhookConfiguration(ApiStruct, frozen=True, kw_only=True, rename=
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     webhooks: tuple[MutatingWebhook, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., webhooks: tuple[MutatingWebhook, ...] | list[MutatingWebhook] = ...) -> None: ...
+
 
 class MutatingWebhookConfigurationList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("MutatingWebhookConfigurationList")
     api_version: str = always("admissionregistration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[MutatingWebhookConfiguration, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[MutatingWebhookConfiguration, ...] | list[MutatingWebhookConfiguration] = ...) -> None: ...
 
 
 class WebhookClientConfig(ApiStruct, frozen=True, kw_only=True, rename={"ca_bundle": "caBundle"}):
@@ -168,6 +208,9 @@ class ValidatingWebhook(ApiStruct, frozen=True, kw_only=True, rename={"client_co
     admission_review_versions: tuple[str, ...] = always(())
     match_conditions: tuple[MatchCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., client_config: WebhookClientConfig = ..., rules: tuple[RuleWithOperations, ...] | list[RuleWithOperations] = ..., failure_policy: str | None = ..., match_policy: str | None = ..., namespace_selector: meta_v1.LabelSelector | None = ..., object_selector: meta_v1.LabelSelector | None = ..., side_effects: str | None = ..., timeout_seconds: Int32 | None = ..., admission_review_versions: tuple[str, ...] | list[str] = ..., match_conditions: tuple[MatchCondition, ...] | list[MatchCondition] = ...) -> None: ...
+
 
 class MutatingWebhook(ApiStruct, frozen=True, kw_only=True, rename={"client_config": "clientConfig", "failure_policy": "failurePolicy", "match_policy": "matchPolicy", "namespace_selector": "namespaceSelector", "object_selector": "objectSelector", "side_effects": "sideEffects", "timeout_seconds": "timeoutSeconds", "admission_review_versions": "admissionReviewVersions", "reinvocation_policy": "reinvocationPolicy", "match_conditions": "matchConditions"}):
     name: str = always("")
@@ -183,6 +226,9 @@ class MutatingWebhook(ApiStruct, frozen=True, kw_only=True, rename={"client_conf
     reinvocation_policy: str | None = None
     match_conditions: tuple[MatchCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., client_config: WebhookClientConfig = ..., rules: tuple[RuleWithOperations, ...] | list[RuleWithOperations] = ..., failure_policy: str | None = ..., match_policy: str | None = ..., namespace_selector: meta_v1.LabelSelector | None = ..., object_selector: meta_v1.LabelSelector | None = ..., side_effects: str | None = ..., timeout_seconds: Int32 | None = ..., admission_review_versions: tuple[str, ...] | list[str] = ..., reinvocation_policy: str | None = ..., match_conditions: tuple[MatchCondition, ...] | list[MatchCondition] = ...) -> None: ...
+
 
 class MutatingAdmissionPolicySpec(ApiStruct, frozen=True, kw_only=True, rename={"param_kind": "paramKind", "match_constraints": "matchConstraints", "failure_policy": "failurePolicy", "match_conditions": "matchConditions", "reinvocation_policy": "reinvocationPolicy"}):
     param_kind: ParamKind | None = None
@@ -192,6 +238,9 @@ class MutatingAdmissionPolicySpec(ApiStruct, frozen=True, kw_only=True, rename={
     failure_policy: str | None = None
     match_conditions: tuple[MatchCondition, ...] = ()
     reinvocation_policy: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, param_kind: ParamKind | None = ..., match_constraints: MatchResources | None = ..., variables: tuple[Variable, ...] | list[Variable] = ..., mutations: tuple[Mutation, ...] | list[Mutation] = ..., failure_policy: str | None = ..., match_conditions: tuple[MatchCondition, ...] | list[MatchCondition] = ..., reinvocation_policy: str = ...) -> None: ...
 
 
 class MutatingAdmissionPolicy(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -206,6 +255,9 @@ class MutatingAdmissionPolicyList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("admissionregistration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[MutatingAdmissionPolicy, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[MutatingAdmissionPolicy, ...] | list[MutatingAdmissionPolicy] = ...) -> None: ...
 
 
 class Mutation(ApiStruct, frozen=True, kw_only=True, rename={"patch_type": "patchType", "apply_configuration": "applyConfiguration", "json_patch": "jsonPatch"}):
@@ -241,6 +293,9 @@ class MutatingAdmissionPolicyBindingList(ApiStruct, frozen=True, kw_only=True, r
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[MutatingAdmissionPolicyBinding, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[MutatingAdmissionPolicyBinding, ...] | list[MutatingAdmissionPolicyBinding] = ...) -> None: ...
+
 
 class RuleWithOperations(ApiStruct, frozen=True, kw_only=True, rename={"api_groups": "apiGroups", "api_versions": "apiVersions"}):
     operations: tuple[str, ...] = ()
@@ -248,6 +303,9 @@ class RuleWithOperations(ApiStruct, frozen=True, kw_only=True, rename={"api_grou
     api_versions: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
     scope: str | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, operations: tuple[str, ...] | list[str] = ..., api_groups: tuple[str, ...] | list[str] = ..., api_versions: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., scope: str | None = ...) -> None: ...
 
 
 class ServiceReference(ApiStruct, frozen=True, kw_only=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -13,6 +14,9 @@ class APIGroupDiscoveryList(ApiStruct, frozen=True, kw_only=True, rename={"api_v
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[APIGroupDiscovery, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[APIGroupDiscovery, ...] | list[APIGroupDiscovery] = ...) -> None: ...
+
 
 class APIGroupDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("APIGroupDiscovery")
@@ -20,11 +24,17 @@ class APIGroupDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     versions: tuple[APIVersionDiscovery, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., versions: tuple[APIVersionDiscovery, ...] | list[APIVersionDiscovery] = ...) -> None: ...
+
 
 class APIVersionDiscovery(ApiStruct, frozen=True, kw_only=True):
     version: str = always("")
     resources: tuple[APIResourceDiscovery, ...] = ()
     freshness: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, version: str = ..., resources: tuple[APIResourceDiscovery, ...] | list[APIResourceDiscovery] = ..., freshness: str = ...) -> None: ...
 
 
 class APIResourceDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"response_kind": "responseKind", "singular_resource": "singularResource", "short_names": "shortNames"}):
@@ -37,12 +47,18 @@ class APIResourceDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"respon
     categories: tuple[str, ...] = ()
     subresources: tuple[APISubresourceDiscovery, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, resource: str = ..., response_kind: meta_v1.GroupVersionKind | None = ..., scope: str = ..., singular_resource: str = ..., verbs: tuple[str, ...] | list[str] = ..., short_names: tuple[str, ...] | list[str] = ..., categories: tuple[str, ...] | list[str] = ..., subresources: tuple[APISubresourceDiscovery, ...] | list[APISubresourceDiscovery] = ...) -> None: ...
+
 
 class APISubresourceDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"response_kind": "responseKind", "accepted_types": "acceptedTypes"}):
     subresource: str = always("")
     response_kind: meta_v1.GroupVersionKind | None = None
     accepted_types: tuple[meta_v1.GroupVersionKind, ...] = ()
     verbs: tuple[str, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, subresource: str = ..., response_kind: meta_v1.GroupVersionKind | None = ..., accepted_types: tuple[meta_v1.GroupVersionKind, ...] | list[meta_v1.GroupVersionKind] = ..., verbs: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec import Raw
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
@@ -19,6 +20,9 @@ class CustomResourceDefinitionNames(ApiStruct, frozen=True, kw_only=True, rename
     list_kind: str = ""
     categories: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, plural: str = ..., singular: str = ..., short_names: tuple[str, ...] | list[str] = ..., kind: str = ..., list_kind: str = ..., categories: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class CustomResourceDefinitionSpec(ApiStruct, frozen=True, kw_only=True, rename={"preserve_unknown_fields": "preserveUnknownFields"}):
     group: str = always("")
@@ -27,6 +31,9 @@ class CustomResourceDefinitionSpec(ApiStruct, frozen=True, kw_only=True, rename=
     versions: tuple[CustomResourceDefinitionVersion, ...] = always(())
     conversion: CustomResourceConversion | None = None
     preserve_unknown_fields: bool = False
+
+    if TYPE_CHECKING:
+        def __init__(self, *, group: str = ..., names: CustomResourceDefinitionNames = ..., scope: str = ..., versions: tuple[CustomResourceDefinitionVersion, ...] | list[CustomResourceDefinitionVersion] = ..., conversion: CustomResourceConversion | None = ..., preserve_unknown_fields: bool = ...) -> None: ...
 
 
 class CustomResourceConversion(ApiStruct, frozen=True, kw_only=True):
@@ -37,6 +44,9 @@ class CustomResourceConversion(ApiStruct, frozen=True, kw_only=True):
 class WebhookConversion(ApiStruct, frozen=True, kw_only=True, rename={"client_config": "clientConfig", "conversion_review_versions": "conversionReviewVersions"}):
     client_config: WebhookClientConfig | None = None
     conversion_review_versions: tuple[str, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, client_config: WebhookClientConfig | None = ..., conversion_review_versions: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class WebhookClientConfig(ApiStruct, frozen=True, kw_only=True, rename={"ca_bundle": "caBundle"}):
@@ -63,6 +73,9 @@ class CustomResourceDefinitionVersion(ApiStruct, frozen=True, kw_only=True, rena
     additional_printer_columns: tuple[CustomResourceColumnDefinition, ...] = ()
     selectable_fields: tuple[SelectableField, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., served: bool = ..., storage: bool = ..., deprecated: bool = ..., deprecation_warning: str | None = ..., schema: CustomResourceValidation | None = ..., subresources: CustomResourceSubresources | None = ..., additional_printer_columns: tuple[CustomResourceColumnDefinition, ...] | list[CustomResourceColumnDefinition] = ..., selectable_fields: tuple[SelectableField, ...] | list[SelectableField] = ...) -> None: ...
+
 
 class SelectableField(ApiStruct, frozen=True, kw_only=True, rename={"json_path": "jsonPath"}):
     json_path: str = always("")
@@ -85,12 +98,18 @@ class CustomResourceDefinitionCondition(ApiStruct, frozen=True, kw_only=True, re
     message: str = ""
     observed_generation: Int64 = 0
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ..., observed_generation: Int64 = ...) -> None: ...
+
 
 class CustomResourceDefinitionStatus(ApiStruct, frozen=True, kw_only=True, rename={"accepted_names": "acceptedNames", "stored_versions": "storedVersions", "observed_generation": "observedGeneration"}):
     conditions: tuple[CustomResourceDefinitionCondition, ...] = always(())
     accepted_names: CustomResourceDefinitionNames = shared(CustomResourceDefinitionNames)
     stored_versions: tuple[str, ...] = always(())
     observed_generation: Int64 = 0
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[CustomResourceDefinitionCondition, ...] | list[CustomResourceDefinitionCondition] = ..., accepted_names: CustomResourceDefinitionNames = ..., stored_versions: tuple[str, ...] | list[str] = ..., observed_generation: Int64 = ...) -> None: ...
 
 
 class CustomResourceDefinition(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -106,6 +125,9 @@ class CustomResourceDefinitionList(ApiStruct, frozen=True, kw_only=True, rename=
     api_version: str = always("apiextensions.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CustomResourceDefinition, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CustomResourceDefinition, ...] | list[CustomResourceDefinition] = ...) -> None: ...
 
 
 class CustomResourceValidation(ApiStruct, frozen=True, kw_only=True, rename={"open_api_v3_schema": "openAPIV3Schema"}):
@@ -135,11 +157,17 @@ class ConversionRequest(ApiStruct, frozen=True, kw_only=True, rename={"desired_a
     desired_api_version: str = always("")
     objects: tuple[Raw, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, uid: str = ..., desired_api_version: str = ..., objects: tuple[Raw, ...] | list[Raw] = ...) -> None: ...
+
 
 class ConversionResponse(ApiStruct, frozen=True, kw_only=True, rename={"converted_objects": "convertedObjects"}):
     uid: str = always("")
     converted_objects: tuple[Raw, ...] = always(())
     result: meta_v1.Status = shared(meta_v1.Status)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, uid: str = ..., converted_objects: tuple[Raw, ...] | list[Raw] = ..., result: meta_v1.Status = ...) -> None: ...
 
 
 class JSONSchemaProps(ApiStruct, frozen=True, kw_only=True, rename={"schema": "$schema", "ref": "$ref", "exclusive_maximum": "exclusiveMaximum", "exclusive_minimum": "exclusiveMinimum", "max_length": "maxLength", "min_length": "minLength", "max_items": "maxItems", "min_items": "minItems", "unique_items": "uniqueItems", "multiple_of": "multipleOf", "max_properties": "maxProperties", "min_properties": "minProperties", "all_of": "allOf", "one_of": "oneOf", "any_of": "anyOf", "not_": "not", "additional_properties": "additionalProperties", "pattern_properties": "patternProperties", "additional_items": "additionalItems", "external_docs": "externalDocs", "x_kubernetes_preserve_unknown_fields": "x-kubernetes-preserve-unknown-fields", "x_kubernetes_embedded_resource": "x-kubernetes-embedded-resource", "x_kubernetes_int_or_string": "x-kubernetes-int-or-string", "x_kubernetes_list_map_keys": "x-kubernetes-list-map-keys", "x_kubernetes_list_type": "x-kubernetes-list-type", "x_kubernetes_map_type": "x-kubernetes-map-type", "x_kubernetes_validations": "x-kubernetes-validations"}):
@@ -187,6 +215,9 @@ class JSONSchemaProps(ApiStruct, frozen=True, kw_only=True, rename={"schema": "$
     x_kubernetes_list_type: str | None = None
     x_kubernetes_map_type: str | None = None
     x_kubernetes_validations: tuple[ValidationRule, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, id: str = ..., schema: str = ..., ref: str | None = ..., description: str = ..., type: str = ..., format: str = ..., title: str = ..., default: Raw = ..., maximum: float | None = ..., exclusive_maximum: bool = ..., minimum: float | None = ..., exclusive_minimum: bool = ..., max_length: Int64 | None = ..., min_length: Int64 | None = ..., pattern: str = ..., max_items: Int64 | None = ..., min_items: Int64 | None = ..., unique_items: bool = ..., multiple_of: float | None = ..., enum: tuple[Raw, ...] | list[Raw] = ..., max_properties: Int64 | None = ..., min_properties: Int64 | None = ..., required: tuple[str, ...] | list[str] = ..., items: JSONSchemaProps | tuple[JSONSchemaProps, ...] | list[JSONSchemaProps] | None = ..., all_of: tuple[JSONSchemaProps, ...] | list[JSONSchemaProps] = ..., one_of: tuple[JSONSchemaProps, ...] | list[JSONSchemaProps] = ..., any_of: tuple[JSONSchemaProps, ...] | list[JSONSchemaProps] = ..., not_: JSONSchemaProps | None = ..., properties: Mapping[str, JSONSchemaProps] = ..., additional_properties: JSONSchemaProps | bool | None = ..., pattern_properties: Mapping[str, JSONSchemaProps] = ..., dependencies: Mapping[str, JSONSchemaProps | tuple[str, ...] | list[str]] = ..., additional_items: JSONSchemaProps | bool | None = ..., definitions: Mapping[str, JSONSchemaProps] = ..., external_docs: ExternalDocumentation | None = ..., example: Raw = ..., nullable: bool = ..., x_kubernetes_preserve_unknown_fields: bool | None = ..., x_kubernetes_embedded_resource: bool = ..., x_kubernetes_int_or_string: bool = ..., x_kubernetes_list_map_keys: tuple[str, ...] | list[str] = ..., x_kubernetes_list_type: str | None = ..., x_kubernetes_map_type: str | None = ..., x_kubernetes_validations: tuple[ValidationRule, ...] | list[ValidationRule] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.properties and self.properties is not EMPTY_MAP:

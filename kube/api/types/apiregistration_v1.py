@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import Time
@@ -13,6 +14,9 @@ class APIServiceList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     api_version: str = always("apiregistration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[APIService, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[APIService, ...] | list[APIService] = ...) -> None: ...
 
 
 class ServiceReference(ApiStruct, frozen=True, kw_only=True):
@@ -38,9 +42,15 @@ class APIServiceCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_tr
     reason: str = ""
     message: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
 
 class APIServiceStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[APIServiceCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[APIServiceCondition, ...] | list[APIServiceCondition] = ...) -> None: ...
 
 
 class APIService(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from msgspec import Raw
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import NULL_RAW, ApiStruct, Int32, Int64, IntOrString, always, shared
@@ -28,6 +29,9 @@ class StatefulSetSpec(ApiStruct, frozen=True, kw_only=True, rename={"volume_clai
     persistent_volume_claim_retention_policy: StatefulSetPersistentVolumeClaimRetentionPolicy | None = None
     ordinals: StatefulSetOrdinals | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, replicas: Int32 | None = ..., selector: meta_v1.LabelSelector | None = ..., template: core_v1.PodTemplateSpec = ..., volume_claim_templates: tuple[core_v1.PersistentVolumeClaim, ...] | list[core_v1.PersistentVolumeClaim] = ..., service_name: str = ..., pod_management_policy: str = ..., update_strategy: StatefulSetUpdateStrategy = ..., revision_history_limit: Int32 | None = ..., min_ready_seconds: Int32 = ..., persistent_volume_claim_retention_policy: StatefulSetPersistentVolumeClaimRetentionPolicy | None = ..., ordinals: StatefulSetOrdinals | None = ...) -> None: ...
+
 
 class StatefulSetStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_generation": "observedGeneration", "ready_replicas": "readyReplicas", "current_replicas": "currentReplicas", "updated_replicas": "updatedReplicas", "current_revision": "currentRevision", "update_revision": "updateRevision", "collision_count": "collisionCount", "available_replicas": "availableReplicas"}):
     observed_generation: Int64 = 0
@@ -40,6 +44,9 @@ class StatefulSetStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_
     collision_count: Int32 | None = None
     conditions: tuple[StatefulSetCondition, ...] = ()
     available_replicas: Int32 = always(0)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 = ..., replicas: Int32 = ..., ready_replicas: Int32 = ..., current_replicas: Int32 = ..., updated_replicas: Int32 = ..., current_revision: str = ..., update_revision: str = ..., collision_count: Int32 | None = ..., conditions: tuple[StatefulSetCondition, ...] | list[StatefulSetCondition] = ..., available_replicas: Int32 = ...) -> None: ...
 
 
 class StatefulSet(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -71,12 +78,18 @@ class StatefulSetCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_t
     reason: str = ""
     message: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
 
 class StatefulSetList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("StatefulSetList")
     api_version: str = always("apps/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[StatefulSet, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[StatefulSet, ...] | list[StatefulSet] = ...) -> None: ...
 
 
 class DeploymentStrategy(ApiStruct, frozen=True, kw_only=True, rename={"rolling_update": "rollingUpdate"}):
@@ -106,6 +119,9 @@ class DeploymentStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_g
     conditions: tuple[DeploymentCondition, ...] = ()
     collision_count: Int32 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 = ..., replicas: Int32 = ..., updated_replicas: Int32 = ..., ready_replicas: Int32 = ..., available_replicas: Int32 = ..., unavailable_replicas: Int32 = ..., terminating_replicas: Int32 | None = ..., conditions: tuple[DeploymentCondition, ...] | list[DeploymentCondition] = ..., collision_count: Int32 | None = ...) -> None: ...
+
 
 class Deployment(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("Deployment")
@@ -128,12 +144,18 @@ class DeploymentCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_up
     reason: str = ""
     message: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_update_time: str | None = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
 
 class DeploymentList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("DeploymentList")
     api_version: str = always("apps/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Deployment, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Deployment, ...] | list[Deployment] = ...) -> None: ...
 
 
 class DaemonSetUpdateStrategy(ApiStruct, frozen=True, kw_only=True, rename={"rolling_update": "rollingUpdate"}):
@@ -166,6 +188,9 @@ class DaemonSetStatus(ApiStruct, frozen=True, kw_only=True, rename={"current_num
     collision_count: Int32 | None = None
     conditions: tuple[DaemonSetCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, current_number_scheduled: Int32 = ..., number_misscheduled: Int32 = ..., desired_number_scheduled: Int32 = ..., number_ready: Int32 = ..., observed_generation: Int64 = ..., updated_number_scheduled: Int32 = ..., number_available: Int32 = ..., number_unavailable: Int32 = ..., collision_count: Int32 | None = ..., conditions: tuple[DaemonSetCondition, ...] | list[DaemonSetCondition] = ...) -> None: ...
+
 
 class DaemonSetCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_transition_time": "lastTransitionTime"}):
     type: str = always("")
@@ -173,6 +198,9 @@ class DaemonSetCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_tra
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class DaemonSet(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -188,6 +216,9 @@ class DaemonSetList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     api_version: str = always("apps/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[DaemonSet, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[DaemonSet, ...] | list[DaemonSet] = ...) -> None: ...
 
 
 class ReplicaSetSpec(ApiStruct, frozen=True, kw_only=True, rename={"min_ready_seconds": "minReadySeconds"}):
@@ -206,6 +237,9 @@ class ReplicaSetStatus(ApiStruct, frozen=True, kw_only=True, rename={"fully_labe
     observed_generation: Int64 = 0
     conditions: tuple[ReplicaSetCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, replicas: Int32 = ..., fully_labeled_replicas: Int32 = ..., ready_replicas: Int32 = ..., available_replicas: Int32 = ..., terminating_replicas: Int32 | None = ..., observed_generation: Int64 = ..., conditions: tuple[ReplicaSetCondition, ...] | list[ReplicaSetCondition] = ...) -> None: ...
+
 
 class ReplicaSet(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ReplicaSet")
@@ -221,6 +255,9 @@ class ReplicaSetList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ReplicaSet, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ReplicaSet, ...] | list[ReplicaSet] = ...) -> None: ...
+
 
 class ReplicaSetCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_transition_time": "lastTransitionTime"}):
     type: str = always("")
@@ -228,6 +265,9 @@ class ReplicaSetCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_tr
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class ControllerRevision(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -243,6 +283,9 @@ class ControllerRevisionList(ApiStruct, frozen=True, kw_only=True, rename={"api_
     api_version: str = always("apps/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ControllerRevision, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ControllerRevision, ...] | list[ControllerRevision] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

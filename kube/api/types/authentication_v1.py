@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int64, always, shared
@@ -14,12 +15,18 @@ class TokenReviewSpec(ApiStruct, frozen=True, kw_only=True):
     token: str = ""
     audiences: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, token: str = ..., audiences: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class UserInfo(ApiStruct, frozen=True, kw_only=True):
     username: str = ""
     uid: str = ""
     groups: tuple[str, ...] = ()
     extra: Mapping[str, tuple[str, ...]] = EMPTY_MAP
+
+    if TYPE_CHECKING:
+        def __init__(self, *, username: str = ..., uid: str = ..., groups: tuple[str, ...] | list[str] = ..., extra: Mapping[str, tuple[str, ...] | list[str]] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.extra and self.extra is not EMPTY_MAP:
@@ -31,6 +38,9 @@ class TokenReviewStatus(ApiStruct, frozen=True, kw_only=True):
     user: UserInfo = shared(UserInfo)
     audiences: tuple[str, ...] = ()
     error: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, authenticated: bool = ..., user: UserInfo = ..., audiences: tuple[str, ...] | list[str] = ..., error: str = ...) -> None: ...
 
 
 class TokenReview(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -47,6 +57,9 @@ class TokenRequestSpec(ApiStruct, frozen=True, kw_only=True, rename={"expiration
     bound_object_ref: BoundObjectReference | None = always(None)
     attestations: Mapping[str, tuple[str, ...]] = EMPTY_MAP
 
+    if TYPE_CHECKING:
+        def __init__(self, *, audiences: tuple[str, ...] | list[str] = ..., expiration_seconds: Int64 | None = ..., bound_object_ref: BoundObjectReference | None = ..., attestations: Mapping[str, tuple[str, ...] | list[str]] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.attestations and self.attestations is not EMPTY_MAP:
             force_setattr(self, "attestations", EMPTY_MAP)
@@ -55,6 +68,9 @@ class TokenRequestSpec(ApiStruct, frozen=True, kw_only=True, rename={"expiration
 class TokenRequestStatus(ApiStruct, frozen=True, kw_only=True, rename={"expiration_timestamp": "expirationTimestamp"}):
     token: str = always("")
     expiration_timestamp: Time | None = always(None)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, token: str = ..., expiration_timestamp: str | None = ...) -> None: ...
 
 
 class TokenRequest(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):

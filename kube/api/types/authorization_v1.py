@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, always, shared
@@ -16,6 +17,9 @@ class SubjectAccessReviewSpec(ApiStruct, frozen=True, kw_only=True, rename={"res
     groups: tuple[str, ...] = ()
     extra: Mapping[str, tuple[str, ...]] = EMPTY_MAP
     uid: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, resource_attributes: ResourceAttributes | None = ..., non_resource_attributes: NonResourceAttributes | None = ..., user: str = ..., groups: tuple[str, ...] | list[str] = ..., extra: Mapping[str, tuple[str, ...] | list[str]] = ..., uid: str = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.extra and self.extra is not EMPTY_MAP:
@@ -74,10 +78,16 @@ class LabelSelectorAttributes(ApiStruct, frozen=True, kw_only=True, rename={"raw
     raw_selector: str = ""
     requirements: tuple[meta_v1.LabelSelectorRequirement, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, raw_selector: str = ..., requirements: tuple[meta_v1.LabelSelectorRequirement, ...] | list[meta_v1.LabelSelectorRequirement] = ...) -> None: ...
+
 
 class FieldSelectorAttributes(ApiStruct, frozen=True, kw_only=True, rename={"raw_selector": "rawSelector"}):
     raw_selector: str = ""
     requirements: tuple[meta_v1.FieldSelectorRequirement, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, raw_selector: str = ..., requirements: tuple[meta_v1.FieldSelectorRequirement, ...] | list[meta_v1.FieldSelectorRequirement] = ...) -> None: ...
 
 
 class NonResourceAttributes(ApiStruct, frozen=True, kw_only=True):
@@ -95,6 +105,9 @@ class SubjectRulesReviewStatus(ApiStruct, frozen=True, kw_only=True, rename={"re
     incomplete: bool = always(False)
     evaluation_error: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, resource_rules: tuple[ResourceRule, ...] | list[ResourceRule] = ..., non_resource_rules: tuple[NonResourceRule, ...] | list[NonResourceRule] = ..., incomplete: bool = ..., evaluation_error: str = ...) -> None: ...
+
 
 class SelfSubjectRulesReview(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("SelfSubjectRulesReview")
@@ -110,10 +123,16 @@ class ResourceRule(ApiStruct, frozen=True, kw_only=True, rename={"api_groups": "
     resources: tuple[str, ...] = ()
     resource_names: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, verbs: tuple[str, ...] | list[str] = ..., api_groups: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., resource_names: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class NonResourceRule(ApiStruct, frozen=True, kw_only=True, rename={"non_resource_urls": "nonResourceURLs"}):
     verbs: tuple[str, ...] = always(())
     non_resource_urls: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, verbs: tuple[str, ...] | list[str] = ..., non_resource_urls: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -29,6 +30,9 @@ class HorizontalPodAutoscalerStatus(ApiStruct, frozen=True, kw_only=True, rename
     desired_replicas: Int32 = always(0)
     current_cpu_utilization_percentage: Int32 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 | None = ..., last_scale_time: str | None = ..., current_replicas: Int32 = ..., desired_replicas: Int32 = ..., current_cpu_utilization_percentage: Int32 | None = ...) -> None: ...
+
 
 class HorizontalPodAutoscaler(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("HorizontalPodAutoscaler")
@@ -43,6 +47,9 @@ class HorizontalPodAutoscalerList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("autoscaling/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[HorizontalPodAutoscaler, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[HorizontalPodAutoscaler, ...] | list[HorizontalPodAutoscaler] = ...) -> None: ...
 
 
 class ScaleSpec(ApiStruct, frozen=True, kw_only=True):
@@ -78,17 +85,26 @@ class ObjectMetricSource(ApiStruct, frozen=True, kw_only=True, rename={"metric_n
     selector: meta_v1.LabelSelector | None = None
     average_value: Quantity | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, target: CrossVersionObjectReference = ..., metric_name: str = ..., target_value: str = ..., selector: meta_v1.LabelSelector | None = ..., average_value: str | None = ...) -> None: ...
+
 
 class PodsMetricSource(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "target_average_value": "targetAverageValue"}):
     metric_name: str = always("")
     target_average_value: Quantity = always(Quantity("0"))
     selector: meta_v1.LabelSelector | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, metric_name: str = ..., target_average_value: str = ..., selector: meta_v1.LabelSelector | None = ...) -> None: ...
+
 
 class ResourceMetricSource(ApiStruct, frozen=True, kw_only=True, rename={"target_average_utilization": "targetAverageUtilization", "target_average_value": "targetAverageValue"}):
     name: str = always("")
     target_average_utilization: Int32 | None = None
     target_average_value: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., target_average_utilization: Int32 | None = ..., target_average_value: str | None = ...) -> None: ...
 
 
 class ContainerResourceMetricSource(ApiStruct, frozen=True, kw_only=True, rename={"target_average_utilization": "targetAverageUtilization", "target_average_value": "targetAverageValue"}):
@@ -97,12 +113,18 @@ class ContainerResourceMetricSource(ApiStruct, frozen=True, kw_only=True, rename
     target_average_value: Quantity | None = None
     container: str = always("")
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., target_average_utilization: Int32 | None = ..., target_average_value: str | None = ..., container: str = ...) -> None: ...
+
 
 class ExternalMetricSource(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "metric_selector": "metricSelector", "target_value": "targetValue", "target_average_value": "targetAverageValue"}):
     metric_name: str = always("")
     metric_selector: meta_v1.LabelSelector | None = None
     target_value: Quantity | None = None
     target_average_value: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, metric_name: str = ..., metric_selector: meta_v1.LabelSelector | None = ..., target_value: str | None = ..., target_average_value: str | None = ...) -> None: ...
 
 
 class MetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"container_resource": "containerResource"}):
@@ -122,6 +144,9 @@ class HorizontalPodAutoscalerCondition(ApiStruct, frozen=True, kw_only=True, ren
     message: str = ""
     observed_generation: Int64 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ..., observed_generation: Int64 | None = ...) -> None: ...
+
 
 class ObjectMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "current_value": "currentValue", "average_value": "averageValue"}):
     target: CrossVersionObjectReference = shared(CrossVersionObjectReference)
@@ -130,17 +155,26 @@ class ObjectMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"metric_n
     selector: meta_v1.LabelSelector | None = None
     average_value: Quantity | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, target: CrossVersionObjectReference = ..., metric_name: str = ..., current_value: str = ..., selector: meta_v1.LabelSelector | None = ..., average_value: str | None = ...) -> None: ...
+
 
 class PodsMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "current_average_value": "currentAverageValue"}):
     metric_name: str = always("")
     current_average_value: Quantity = always(Quantity("0"))
     selector: meta_v1.LabelSelector | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, metric_name: str = ..., current_average_value: str = ..., selector: meta_v1.LabelSelector | None = ...) -> None: ...
+
 
 class ResourceMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"current_average_utilization": "currentAverageUtilization", "current_average_value": "currentAverageValue"}):
     name: str = always("")
     current_average_utilization: Int32 | None = None
     current_average_value: Quantity = always(Quantity("0"))
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., current_average_utilization: Int32 | None = ..., current_average_value: str = ...) -> None: ...
 
 
 class ContainerResourceMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"current_average_utilization": "currentAverageUtilization", "current_average_value": "currentAverageValue"}):
@@ -149,12 +183,18 @@ class ContainerResourceMetricStatus(ApiStruct, frozen=True, kw_only=True, rename
     current_average_value: Quantity = always(Quantity("0"))
     container: str = always("")
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., current_average_utilization: Int32 | None = ..., current_average_value: str = ..., container: str = ...) -> None: ...
+
 
 class ExternalMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "metric_selector": "metricSelector", "current_value": "currentValue", "current_average_value": "currentAverageValue"}):
     metric_name: str = always("")
     metric_selector: meta_v1.LabelSelector | None = None
     current_value: Quantity = always(Quantity("0"))
     current_average_value: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, metric_name: str = ..., metric_selector: meta_v1.LabelSelector | None = ..., current_value: str = ..., current_average_value: str | None = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

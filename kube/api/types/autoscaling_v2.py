@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import NOT_GIVEN, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -22,6 +23,9 @@ class HorizontalPodAutoscalerSpec(ApiStruct, frozen=True, kw_only=True, rename={
     metrics: tuple[MetricSpec, ...] = ()
     behavior: HorizontalPodAutoscalerBehavior | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, scale_target_ref: CrossVersionObjectReference = ..., min_replicas: Int32 | None = ..., max_replicas: Int32 = ..., metrics: tuple[MetricSpec, ...] | list[MetricSpec] = ..., behavior: HorizontalPodAutoscalerBehavior | None = ...) -> None: ...
+
 
 class HorizontalPodAutoscalerStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_generation": "observedGeneration", "last_scale_time": "lastScaleTime", "current_replicas": "currentReplicas", "desired_replicas": "desiredReplicas", "current_metrics": "currentMetrics"}):
     observed_generation: Int64 | None = None
@@ -30,6 +34,9 @@ class HorizontalPodAutoscalerStatus(ApiStruct, frozen=True, kw_only=True, rename
     desired_replicas: Int32 = always(0)
     current_metrics: tuple[MetricStatus, ...] = always(())
     conditions: tuple[HorizontalPodAutoscalerCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 | None = ..., last_scale_time: str | None = ..., current_replicas: Int32 = ..., desired_replicas: Int32 = ..., current_metrics: tuple[MetricStatus, ...] | list[MetricStatus] = ..., conditions: tuple[HorizontalPodAutoscalerCondition, ...] | list[HorizontalPodAutoscalerCondition] = ...) -> None: ...
 
 
 class HorizontalPodAutoscaler(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -60,6 +67,9 @@ class HPAScalingRules(ApiStruct, frozen=True, kw_only=True, rename={"stabilizati
     policies: tuple[HPAScalingPolicy, ...] = NOT_GIVEN
     tolerance: Quantity | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, stabilization_window_seconds: Int32 | None = ..., select_policy: str | None = ..., policies: tuple[HPAScalingPolicy, ...] | list[HPAScalingPolicy] = ..., tolerance: str | None = ...) -> None: ...
+
 
 class HPAScalingPolicy(ApiStruct, frozen=True, kw_only=True, rename={"period_seconds": "periodSeconds"}):
     type: str = always("")
@@ -72,6 +82,9 @@ class MetricTarget(ApiStruct, frozen=True, kw_only=True, rename={"average_value"
     value: Quantity | None = None
     average_value: Quantity | None = None
     average_utilization: Int32 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., value: str | None = ..., average_value: str | None = ..., average_utilization: Int32 | None = ...) -> None: ...
 
 
 class MetricIdentifier(ApiStruct, frozen=True, kw_only=True):
@@ -114,6 +127,9 @@ class HorizontalPodAutoscalerCondition(ApiStruct, frozen=True, kw_only=True, ren
     message: str = ""
     observed_generation: Int64 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ..., observed_generation: Int64 | None = ...) -> None: ...
+
 
 class MetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"container_resource": "containerResource"}):
     type: str = always("")
@@ -128,6 +144,9 @@ class MetricValueStatus(ApiStruct, frozen=True, kw_only=True, rename={"average_v
     value: Quantity | None = None
     average_value: Quantity | None = None
     average_utilization: Int32 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, value: str | None = ..., average_value: str | None = ..., average_utilization: Int32 | None = ...) -> None: ...
 
 
 class ObjectMetricStatus(ApiStruct, frozen=True, kw_only=True, rename={"described_object": "describedObject"}):
@@ -162,6 +181,9 @@ class HorizontalPodAutoscalerList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("autoscaling/v2")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[HorizontalPodAutoscaler, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[HorizontalPodAutoscaler, ...] | list[HorizontalPodAutoscaler] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.time import Time
@@ -43,6 +44,9 @@ class JobStatus(ApiStruct, frozen=True, kw_only=True, rename={"start_time": "sta
     uncounted_terminated_pods: UncountedTerminatedPods | None = None
     ready: Int32 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[JobCondition, ...] | list[JobCondition] = ..., start_time: str | None = ..., completion_time: str | None = ..., active: Int32 = ..., succeeded: Int32 = ..., failed: Int32 = ..., terminating: Int32 | None = ..., completed_indexes: str = ..., failed_indexes: str | None = ..., uncounted_terminated_pods: UncountedTerminatedPods | None = ..., ready: Int32 | None = ...) -> None: ...
+
 
 class Job(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("Job")
@@ -58,11 +62,17 @@ class JobList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiV
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Job, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Job, ...] | list[Job] = ...) -> None: ...
+
 
 class PodFailurePolicyOnExitCodesRequirement(ApiStruct, frozen=True, kw_only=True, rename={"container_name": "containerName"}):
     container_name: str | None = None
     operator: str = always("")
     values: tuple[Int32, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, container_name: str | None = ..., operator: str = ..., values: tuple[Int32, ...] | list[Int32] = ...) -> None: ...
 
 
 class PodFailurePolicyOnPodConditionsPattern(ApiStruct, frozen=True, kw_only=True):
@@ -75,13 +85,22 @@ class PodFailurePolicyRule(ApiStruct, frozen=True, kw_only=True, rename={"on_exi
     on_exit_codes: PodFailurePolicyOnExitCodesRequirement | None = None
     on_pod_conditions: tuple[PodFailurePolicyOnPodConditionsPattern, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, action: str = ..., on_exit_codes: PodFailurePolicyOnExitCodesRequirement | None = ..., on_pod_conditions: tuple[PodFailurePolicyOnPodConditionsPattern, ...] | list[PodFailurePolicyOnPodConditionsPattern] = ...) -> None: ...
+
 
 class PodFailurePolicy(ApiStruct, frozen=True, kw_only=True):
     rules: tuple[PodFailurePolicyRule, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, rules: tuple[PodFailurePolicyRule, ...] | list[PodFailurePolicyRule] = ...) -> None: ...
+
 
 class SuccessPolicy(ApiStruct, frozen=True, kw_only=True):
     rules: tuple[SuccessPolicyRule, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, rules: tuple[SuccessPolicyRule, ...] | list[SuccessPolicyRule] = ...) -> None: ...
 
 
 class SuccessPolicyRule(ApiStruct, frozen=True, kw_only=True, rename={"succeeded_indexes": "succeededIndexes", "succeeded_count": "succeededCount"}):
@@ -95,10 +114,16 @@ class JobSchedulingConfiguration(ApiStruct, frozen=True, kw_only=True, rename={"
     disruption_mode: scheduling_v1alpha3.WorkloadPodGroupDisruptionMode | None = None
     resource_claims: tuple[scheduling_v1alpha3.WorkloadPodGroupResourceClaim, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, scheduling_policy: scheduling_v1alpha3.WorkloadPodGroupSchedulingPolicy | None = ..., scheduling_constraints: scheduling_v1alpha3.WorkloadPodGroupSchedulingConstraints | None = ..., disruption_mode: scheduling_v1alpha3.WorkloadPodGroupDisruptionMode | None = ..., resource_claims: tuple[scheduling_v1alpha3.WorkloadPodGroupResourceClaim, ...] | list[scheduling_v1alpha3.WorkloadPodGroupResourceClaim] = ...) -> None: ...
+
 
 class UncountedTerminatedPods(ApiStruct, frozen=True, kw_only=True):
     succeeded: tuple[str, ...] = ()
     failed: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, succeeded: tuple[str, ...] | list[str] = ..., failed: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class JobCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_probe_time": "lastProbeTime", "last_transition_time": "lastTransitionTime"}):
@@ -108,6 +133,9 @@ class JobCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_probe_tim
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_probe_time: str | None = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class JobTemplateSpec(ApiStruct, frozen=True, kw_only=True):
@@ -131,6 +159,9 @@ class CronJobStatus(ApiStruct, frozen=True, kw_only=True, rename={"last_schedule
     last_schedule_time: Time | None = None
     last_successful_time: Time | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, active: tuple[core_v1.ObjectReference, ...] | list[core_v1.ObjectReference] = ..., last_schedule_time: str | None = ..., last_successful_time: str | None = ...) -> None: ...
+
 
 class CronJob(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("CronJob")
@@ -145,6 +176,9 @@ class CronJobList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     api_version: str = always("batch/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CronJob, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CronJob, ...] | list[CronJob] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

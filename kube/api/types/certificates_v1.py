@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, always, shared
@@ -20,6 +21,9 @@ class CertificateSigningRequestSpec(ApiStruct, frozen=True, kw_only=True, rename
     groups: tuple[str, ...] = ()
     extra: Mapping[str, tuple[str, ...]] = EMPTY_MAP
 
+    if TYPE_CHECKING:
+        def __init__(self, *, request: bytes = ..., signer_name: str = ..., expiration_seconds: Int32 | None = ..., usages: tuple[str, ...] | list[str] = ..., username: str = ..., uid: str = ..., groups: tuple[str, ...] | list[str] = ..., extra: Mapping[str, tuple[str, ...] | list[str]] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.extra and self.extra is not EMPTY_MAP:
             force_setattr(self, "extra", EMPTY_MAP)
@@ -28,6 +32,9 @@ class CertificateSigningRequestSpec(ApiStruct, frozen=True, kw_only=True, rename
 class CertificateSigningRequestStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[CertificateSigningRequestCondition, ...] = ()
     certificate: bytes = b""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[CertificateSigningRequestCondition, ...] | list[CertificateSigningRequestCondition] = ..., certificate: bytes = ...) -> None: ...
 
 
 class CertificateSigningRequest(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -46,12 +53,18 @@ class CertificateSigningRequestCondition(ApiStruct, frozen=True, kw_only=True, r
     last_update_time: Time | None = always(None)
     last_transition_time: Time | None = always(None)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., reason: str = ..., message: str = ..., last_update_time: str | None = ..., last_transition_time: str | None = ...) -> None: ...
+
 
 class CertificateSigningRequestList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("CertificateSigningRequestList")
     api_version: str = always("certificates.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CertificateSigningRequest, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CertificateSigningRequest, ...] | list[CertificateSigningRequest] = ...) -> None: ...
 
 
 class ClusterTrustBundleSpec(ApiStruct, frozen=True, kw_only=True, rename={"signer_name": "signerName", "trust_bundle": "trustBundle"}):
@@ -71,6 +84,9 @@ class ClusterTrustBundleList(ApiStruct, frozen=True, kw_only=True, rename={"api_
     api_version: str = always("certificates.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ClusterTrustBundle, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ClusterTrustBundle, ...] | list[ClusterTrustBundle] = ...) -> None: ...
 
 
 class PodCertificateRequestSpec(ApiStruct, frozen=True, kw_only=True, rename={"signer_name": "signerName", "pod_name": "podName", "pod_uid": "podUID", "service_account_name": "serviceAccountName", "service_account_uid": "serviceAccountUID", "node_name": "nodeName", "node_uid": "nodeUID", "max_expiration_seconds": "maxExpirationSeconds", "stub_pkcs10_request": "stubPKCS10Request", "unverified_user_annotations": "unverifiedUserAnnotations"}):
@@ -97,6 +113,9 @@ class PodCertificateRequestStatus(ApiStruct, frozen=True, kw_only=True, rename={
     begin_refresh_at: Time | None = None
     not_after: Time | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ..., certificate_chain: str = ..., not_before: str | None = ..., begin_refresh_at: str | None = ..., not_after: str | None = ...) -> None: ...
+
 
 class PodCertificateRequest(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("PodCertificateRequest")
@@ -111,6 +130,9 @@ class PodCertificateRequestList(ApiStruct, frozen=True, kw_only=True, rename={"a
     api_version: str = always("certificates.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodCertificateRequest, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodCertificateRequest, ...] | list[PodCertificateRequest] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import MicroTime
@@ -17,6 +18,9 @@ class LeaseSpec(ApiStruct, frozen=True, kw_only=True, rename={"holder_identity":
     strategy: str | None = None
     preferred_holder: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, holder_identity: str | None = ..., lease_duration_seconds: Int32 | None = ..., acquire_time: str | None = ..., renew_time: str | None = ..., lease_transitions: Int32 | None = ..., strategy: str | None = ..., preferred_holder: str | None = ...) -> None: ...
+
 
 class Lease(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("Lease")
@@ -30,6 +34,9 @@ class LeaseList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     api_version: str = always("coordination.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Lease, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Lease, ...] | list[Lease] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

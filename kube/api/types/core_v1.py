@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
@@ -141,6 +142,9 @@ class PersistentVolumeSpec(ApiStruct, frozen=True, kw_only=True, rename={"gce_pe
     node_affinity: VolumeNodeAffinity | None = None
     volume_attributes_class_name: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, capacity: Mapping[str, str] = ..., gce_persistent_disk: GCEPersistentDiskVolumeSource | None = ..., aws_elastic_block_store: AWSElasticBlockStoreVolumeSource | None = ..., host_path: HostPathVolumeSource | None = ..., glusterfs: GlusterfsPersistentVolumeSource | None = ..., nfs: NFSVolumeSource | None = ..., rbd: RBDPersistentVolumeSource | None = ..., iscsi: ISCSIPersistentVolumeSource | None = ..., cinder: CinderPersistentVolumeSource | None = ..., cephfs: CephFSPersistentVolumeSource | None = ..., fc: FCVolumeSource | None = ..., flocker: FlockerVolumeSource | None = ..., flex_volume: FlexPersistentVolumeSource | None = ..., azure_file: AzureFilePersistentVolumeSource | None = ..., vsphere_volume: VsphereVirtualDiskVolumeSource | None = ..., quobyte: QuobyteVolumeSource | None = ..., azure_disk: AzureDiskVolumeSource | None = ..., photon_persistent_disk: PhotonPersistentDiskVolumeSource | None = ..., portworx_volume: PortworxVolumeSource | None = ..., scale_io: ScaleIOPersistentVolumeSource | None = ..., local: LocalVolumeSource | None = ..., storageos: StorageOSPersistentVolumeSource | None = ..., csi: CSIPersistentVolumeSource | None = ..., access_modes: tuple[str, ...] | list[str] = ..., claim_ref: ObjectReference | None = ..., persistent_volume_reclaim_policy: str = ..., storage_class_name: str = ..., mount_options: tuple[str, ...] | list[str] = ..., volume_mode: str | None = ..., node_affinity: VolumeNodeAffinity | None = ..., volume_attributes_class_name: str | None = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.capacity and self.capacity is not EMPTY_MAP:
             force_setattr(self, "capacity", EMPTY_MAP)
@@ -151,6 +155,9 @@ class PersistentVolumeStatus(ApiStruct, frozen=True, kw_only=True, rename={"last
     message: str = ""
     reason: str = ""
     last_phase_transition_time: Time | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, phase: str = ..., message: str = ..., reason: str = ..., last_phase_transition_time: str | None = ...) -> None: ...
 
 
 class PersistentVolume(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -171,10 +178,16 @@ class PersistentVolumeList(ApiStruct, frozen=True, kw_only=True, rename={"api_ve
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PersistentVolume, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PersistentVolume, ...] | list[PersistentVolume] = ...) -> None: ...
+
 
 class VolumeResourceRequirements(ApiStruct, frozen=True, kw_only=True):
     limits: Mapping[str, Quantity] = EMPTY_MAP
     requests: Mapping[str, Quantity] = EMPTY_MAP
+
+    if TYPE_CHECKING:
+        def __init__(self, *, limits: Mapping[str, str] = ..., requests: Mapping[str, str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.limits and self.limits is not EMPTY_MAP:
@@ -194,6 +207,9 @@ class PersistentVolumeClaimSpec(ApiStruct, frozen=True, kw_only=True, rename={"a
     data_source_ref: TypedObjectReference | None = None
     volume_attributes_class_name: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, access_modes: tuple[str, ...] | list[str] = ..., selector: meta_v1.LabelSelector | None = ..., resources: VolumeResourceRequirements = ..., volume_name: str = ..., storage_class_name: str | None = ..., volume_mode: str | None = ..., data_source: TypedLocalObjectReference | None = ..., data_source_ref: TypedObjectReference | None = ..., volume_attributes_class_name: str | None = ...) -> None: ...
+
 
 class PersistentVolumeClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"access_modes": "accessModes", "allocated_resources": "allocatedResources", "allocated_resource_statuses": "allocatedResourceStatuses", "current_volume_attributes_class_name": "currentVolumeAttributesClassName", "modify_volume_status": "modifyVolumeStatus", "health_status": "healthStatus"}):
     phase: str = ""
@@ -205,6 +221,9 @@ class PersistentVolumeClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={
     current_volume_attributes_class_name: str | None = None
     modify_volume_status: ModifyVolumeStatus | None = None
     health_status: VolumeHealthStatus | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, phase: str = ..., access_modes: tuple[str, ...] | list[str] = ..., capacity: Mapping[str, str] = ..., conditions: tuple[PersistentVolumeClaimCondition, ...] | list[PersistentVolumeClaimCondition] = ..., allocated_resources: Mapping[str, str] = ..., allocated_resource_statuses: Mapping[str, str] = ..., current_volume_attributes_class_name: str | None = ..., modify_volume_status: ModifyVolumeStatus | None = ..., health_status: VolumeHealthStatus | None = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.capacity and self.capacity is not EMPTY_MAP:
@@ -229,6 +248,9 @@ class PersistentVolumeClaimList(ApiStruct, frozen=True, kw_only=True, rename={"a
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PersistentVolumeClaim, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PersistentVolumeClaim, ...] | list[PersistentVolumeClaim] = ...) -> None: ...
+
 
 class TypedObjectReference(ApiStruct, frozen=True, kw_only=True, rename={"api_group": "apiGroup"}):
     api_group: str | None = always(None)
@@ -250,6 +272,9 @@ class PersistentVolumeClaimCondition(ApiStruct, frozen=True, kw_only=True, renam
     reason: str = ""
     message: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_probe_time: str | None = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
 
 class VolumeHealthCondition(ApiStruct, frozen=True, kw_only=True):
     status: str = always("")
@@ -261,11 +286,17 @@ class VolumeHealthStatus(ApiStruct, frozen=True, kw_only=True, rename={"health_c
     health_conditions: tuple[VolumeHealthCondition, ...] = ()
     last_transition_time: Time | None = always(None)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, health_conditions: tuple[VolumeHealthCondition, ...] | list[VolumeHealthCondition] = ..., last_transition_time: str | None = ...) -> None: ...
+
 
 class PodVolumeHealth(ApiStruct, frozen=True, kw_only=True, rename={"health_conditions": "healthConditions", "last_transition_time": "lastTransitionTime"}):
     name: str = always("")
     health_conditions: tuple[VolumeHealthCondition, ...] = ()
     last_transition_time: Time | None = always(None)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., health_conditions: tuple[VolumeHealthCondition, ...] | list[VolumeHealthCondition] = ..., last_transition_time: str | None = ...) -> None: ...
 
 
 class HostPathVolumeSource(ApiStruct, frozen=True, kw_only=True):
@@ -277,6 +308,9 @@ class EmptyDirVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"size_l
     medium: str = ""
     size_limit: Quantity | None = None
     mode: Int32 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, medium: str = ..., size_limit: str | None = ..., mode: Int32 | None = ...) -> None: ...
 
 
 class GlusterfsVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"read_only": "readOnly"}):
@@ -302,6 +336,9 @@ class RBDVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"fs_type": "
     secret_ref: LocalObjectReference | None = None
     read_only: bool = False
 
+    if TYPE_CHECKING:
+        def __init__(self, *, monitors: tuple[str, ...] | list[str] = ..., image: str = ..., fs_type: str = ..., pool: str = ..., user: str = ..., keyring: str = ..., secret_ref: LocalObjectReference | None = ..., read_only: bool = ...) -> None: ...
+
 
 class RBDPersistentVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"fs_type": "fsType", "secret_ref": "secretRef", "read_only": "readOnly"}):
     monitors: tuple[str, ...] = always(())
@@ -312,6 +349,9 @@ class RBDPersistentVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"f
     keyring: str = ""
     secret_ref: SecretReference | None = None
     read_only: bool = False
+
+    if TYPE_CHECKING:
+        def __init__(self, *, monitors: tuple[str, ...] | list[str] = ..., image: str = ..., fs_type: str = ..., pool: str = ..., user: str = ..., keyring: str = ..., secret_ref: SecretReference | None = ..., read_only: bool = ...) -> None: ...
 
 
 class CinderVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"volume_id": "volumeID", "fs_type": "fsType", "read_only": "readOnly", "secret_ref": "secretRef"}):
@@ -336,6 +376,9 @@ class CephFSVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"secret_f
     secret_ref: LocalObjectReference | None = None
     read_only: bool = False
 
+    if TYPE_CHECKING:
+        def __init__(self, *, monitors: tuple[str, ...] | list[str] = ..., path: str = ..., user: str = ..., secret_file: str = ..., secret_ref: LocalObjectReference | None = ..., read_only: bool = ...) -> None: ...
+
 
 class SecretReference(ApiStruct, frozen=True, kw_only=True):
     name: str = ""
@@ -349,6 +392,9 @@ class CephFSPersistentVolumeSource(ApiStruct, frozen=True, kw_only=True, rename=
     secret_file: str = ""
     secret_ref: SecretReference | None = None
     read_only: bool = False
+
+    if TYPE_CHECKING:
+        def __init__(self, *, monitors: tuple[str, ...] | list[str] = ..., path: str = ..., user: str = ..., secret_file: str = ..., secret_ref: SecretReference | None = ..., read_only: bool = ...) -> None: ...
 
 
 class FlockerVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"dataset_name": "datasetName", "dataset_uuid": "datasetUUID"}):
@@ -416,11 +462,17 @@ class SecretVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"secret_n
     optional: bool | None = None
     default_user: Int64 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, secret_name: str = ..., items: tuple[KeyToPath, ...] | list[KeyToPath] = ..., default_mode: Int32 | None = ..., optional: bool | None = ..., default_user: Int64 | None = ...) -> None: ...
+
 
 class SecretProjection(ApiStruct, frozen=True, kw_only=True):
     name: str = ""
     items: tuple[KeyToPath, ...] = ()
     optional: bool | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., items: tuple[KeyToPath, ...] | list[KeyToPath] = ..., optional: bool | None = ...) -> None: ...
 
 
 class NFSVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"read_only": "readOnly"}):
@@ -442,6 +494,9 @@ class ISCSIVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"target_po
     secret_ref: LocalObjectReference | None = None
     initiator_name: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, target_portal: str = ..., iqn: str = ..., lun: Int32 = ..., iscsi_interface: str = ..., fs_type: str = ..., read_only: bool = ..., portals: tuple[str, ...] | list[str] = ..., chap_auth_discovery: bool = ..., chap_auth_session: bool = ..., secret_ref: LocalObjectReference | None = ..., initiator_name: str | None = ...) -> None: ...
+
 
 class ISCSIPersistentVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"target_portal": "targetPortal", "iscsi_interface": "iscsiInterface", "fs_type": "fsType", "read_only": "readOnly", "chap_auth_discovery": "chapAuthDiscovery", "chap_auth_session": "chapAuthSession", "secret_ref": "secretRef", "initiator_name": "initiatorName"}):
     target_portal: str = always("")
@@ -456,6 +511,9 @@ class ISCSIPersistentVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={
     secret_ref: SecretReference | None = None
     initiator_name: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, target_portal: str = ..., iqn: str = ..., lun: Int32 = ..., iscsi_interface: str = ..., fs_type: str = ..., read_only: bool = ..., portals: tuple[str, ...] | list[str] = ..., chap_auth_discovery: bool = ..., chap_auth_session: bool = ..., secret_ref: SecretReference | None = ..., initiator_name: str | None = ...) -> None: ...
+
 
 class FCVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"target_wwns": "targetWWNs", "fs_type": "fsType", "read_only": "readOnly"}):
     target_wwns: tuple[str, ...] = ()
@@ -463,6 +521,9 @@ class FCVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"target_wwns"
     fs_type: str = ""
     read_only: bool = False
     wwids: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, target_wwns: tuple[str, ...] | list[str] = ..., lun: Int32 | None = ..., fs_type: str = ..., read_only: bool = ..., wwids: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class AzureFileVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"secret_name": "secretName", "share_name": "shareName", "read_only": "readOnly"}):
@@ -554,11 +615,17 @@ class ConfigMapVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"defau
     optional: bool | None = None
     default_user: Int64 | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., items: tuple[KeyToPath, ...] | list[KeyToPath] = ..., default_mode: Int32 | None = ..., optional: bool | None = ..., default_user: Int64 | None = ...) -> None: ...
+
 
 class ConfigMapProjection(ApiStruct, frozen=True, kw_only=True):
     name: str = ""
     items: tuple[KeyToPath, ...] = ()
     optional: bool | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., items: tuple[KeyToPath, ...] | list[KeyToPath] = ..., optional: bool | None = ...) -> None: ...
 
 
 class ServiceAccountTokenProjection(ApiStruct, frozen=True, kw_only=True, rename={"expiration_seconds": "expirationSeconds"}):
@@ -596,6 +663,9 @@ class ProjectedVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"defau
     sources: tuple[VolumeProjection, ...] = always(())
     default_mode: Int32 | None = None
     default_user: Int64 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, sources: tuple[VolumeProjection, ...] | list[VolumeProjection] = ..., default_mode: Int32 | None = ..., default_user: Int64 | None = ...) -> None: ...
 
 
 class VolumeProjection(ApiStruct, frozen=True, kw_only=True, rename={"downward_api": "downwardAPI", "config_map": "configMap", "service_account_token": "serviceAccountToken", "cluster_trust_bundle": "clusterTrustBundle", "pod_certificate": "podCertificate"}):
@@ -675,6 +745,9 @@ class VolumeMount(ApiStruct, frozen=True, kw_only=True, rename={"read_only": "re
     sub_path_expr: str = ""
     bind_mount_options: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., read_only: bool = ..., recursive_read_only: str | None = ..., mount_path: str = ..., sub_path: str = ..., mount_propagation: str | None = ..., sub_path_expr: str = ..., bind_mount_options: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class VolumeDevice(ApiStruct, frozen=True, kw_only=True, rename={"device_path": "devicePath"}):
     name: str = always("")
@@ -711,6 +784,9 @@ class ResourceFieldSelector(ApiStruct, frozen=True, kw_only=True, rename={"conta
     container_name: str = ""
     resource: str = always("")
     divisor: Quantity = always(Quantity("0"))
+
+    if TYPE_CHECKING:
+        def __init__(self, *, container_name: str = ..., resource: str = ..., divisor: str = ...) -> None: ...
 
 
 class ConfigMapKeySelector(ApiStruct, frozen=True, kw_only=True):
@@ -754,6 +830,9 @@ class HTTPGetAction(ApiStruct, frozen=True, kw_only=True, rename={"http_headers"
     http_headers: tuple[HTTPHeader, ...] = ()
     protocol: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, path: str = ..., port: IntOrString = ..., host: str = ..., scheme: str = ..., http_headers: tuple[HTTPHeader, ...] | list[HTTPHeader] = ..., protocol: str | None = ...) -> None: ...
+
 
 class TCPSocketAction(ApiStruct, frozen=True, kw_only=True):
     port: IntOrString = always(0)
@@ -768,6 +847,9 @@ class GRPCAction(ApiStruct, frozen=True, kw_only=True):
 
 class ExecAction(ApiStruct, frozen=True, kw_only=True):
     command: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, command: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class SleepAction(ApiStruct, frozen=True, kw_only=True):
@@ -796,11 +878,17 @@ class Capabilities(ApiStruct, frozen=True, kw_only=True):
     add: tuple[str, ...] = ()
     drop: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, add: tuple[str, ...] | list[str] = ..., drop: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class ResourceRequirements(ApiStruct, frozen=True, kw_only=True):
     limits: Mapping[str, Quantity] = EMPTY_MAP
     requests: Mapping[str, Quantity] = EMPTY_MAP
     claims: tuple[ResourceClaim, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, limits: Mapping[str, str] = ..., requests: Mapping[str, str] = ..., claims: tuple[ResourceClaim, ...] | list[ResourceClaim] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.limits and self.limits is not EMPTY_MAP:
@@ -841,6 +929,9 @@ class Container(ApiStruct, frozen=True, kw_only=True, rename={"working_dir": "wo
     stdin_once: bool = False
     tty: bool = False
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., image: str = ..., command: tuple[str, ...] | list[str] = ..., args: tuple[str, ...] | list[str] = ..., working_dir: str = ..., ports: tuple[ContainerPort, ...] | list[ContainerPort] = ..., env_from: tuple[EnvFromSource, ...] | list[EnvFromSource] = ..., env: tuple[EnvVar, ...] | list[EnvVar] = ..., resources: ResourceRequirements = ..., resize_policy: tuple[ContainerResizePolicy, ...] | list[ContainerResizePolicy] = ..., restart_policy: str | None = ..., restart_policy_rules: tuple[ContainerRestartRule, ...] | list[ContainerRestartRule] = ..., volume_mounts: tuple[VolumeMount, ...] | list[VolumeMount] = ..., volume_devices: tuple[VolumeDevice, ...] | list[VolumeDevice] = ..., liveness_probe: Probe | None = ..., readiness_probe: Probe | None = ..., startup_probe: Probe | None = ..., lifecycle: Lifecycle | None = ..., termination_message_path: str = ..., termination_message_policy: str = ..., image_pull_policy: str = ..., security_context: SecurityContext | None = ..., stdin: bool = ..., stdin_once: bool = ..., tty: bool = ...) -> None: ...
+
 
 class ProbeHandler(ApiStruct, frozen=True, kw_only=True, rename={"http_get": "httpGet", "tcp_socket": "tcpSocket"}):
     exec: ExecAction | None = None
@@ -870,6 +961,9 @@ class ContainerStateWaiting(ApiStruct, frozen=True, kw_only=True):
 class ContainerStateRunning(ApiStruct, frozen=True, kw_only=True, rename={"started_at": "startedAt"}):
     started_at: Time | None = always(None)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, started_at: str | None = ...) -> None: ...
+
 
 class ContainerStateTerminated(ApiStruct, frozen=True, kw_only=True, rename={"exit_code": "exitCode", "started_at": "startedAt", "finished_at": "finishedAt", "container_id": "containerID"}):
     exit_code: Int32 = always(0)
@@ -879,6 +973,9 @@ class ContainerStateTerminated(ApiStruct, frozen=True, kw_only=True, rename={"ex
     started_at: Time | None = always(None)
     finished_at: Time | None = always(None)
     container_id: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, exit_code: Int32 = ..., signal: Int32 = ..., reason: str = ..., message: str = ..., started_at: str | None = ..., finished_at: str | None = ..., container_id: str = ...) -> None: ...
 
 
 class ContainerState(ApiStruct, frozen=True, kw_only=True):
@@ -904,6 +1001,9 @@ class ContainerStatus(ApiStruct, frozen=True, kw_only=True, rename={"last_state"
     allocated_resources_status: tuple[ResourceStatus, ...] = ()
     stop_signal: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., state: ContainerState = ..., last_state: ContainerState = ..., ready: bool = ..., restart_count: Int32 = ..., image: str = ..., image_id: str = ..., container_id: str = ..., started: bool | None = ..., allocated_resources: Mapping[str, str] = ..., resources: ResourceRequirements | None = ..., volume_mounts: tuple[VolumeMountStatus, ...] | list[VolumeMountStatus] = ..., user: ContainerUser | None = ..., allocated_resources_status: tuple[ResourceStatus, ...] | list[ResourceStatus] = ..., stop_signal: str | None = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.allocated_resources and self.allocated_resources is not EMPTY_MAP:
             force_setattr(self, "allocated_resources", EMPTY_MAP)
@@ -912,6 +1012,9 @@ class ContainerStatus(ApiStruct, frozen=True, kw_only=True, rename={"last_state"
 class ResourceStatus(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
     resources: tuple[ResourceHealth, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., resources: tuple[ResourceHealth, ...] | list[ResourceHealth] = ...) -> None: ...
 
 
 class ResourceHealth(ApiStruct, frozen=True, kw_only=True, rename={"resource_id": "resourceID"}):
@@ -929,6 +1032,9 @@ class LinuxContainerUser(ApiStruct, frozen=True, kw_only=True, rename={"suppleme
     gid: Int64 = always(0)
     supplemental_groups: tuple[Int64, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, uid: Int64 = ..., gid: Int64 = ..., supplemental_groups: tuple[Int64, ...] | list[Int64] = ...) -> None: ...
+
 
 class PodCondition(ApiStruct, frozen=True, kw_only=True, rename={"observed_generation": "observedGeneration", "last_probe_time": "lastProbeTime", "last_transition_time": "lastTransitionTime"}):
     type: str = always("")
@@ -938,6 +1044,9 @@ class PodCondition(ApiStruct, frozen=True, kw_only=True, rename={"observed_gener
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., observed_generation: Int64 = ..., status: str = ..., last_probe_time: str | None = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class VolumeMountStatus(ApiStruct, frozen=True, kw_only=True, rename={"mount_path": "mountPath", "read_only": "readOnly", "recursive_read_only": "recursiveReadOnly", "volume_status": "volumeStatus"}):
@@ -965,14 +1074,23 @@ class ContainerRestartRuleOnExitCodes(ApiStruct, frozen=True, kw_only=True):
     operator: str = ""
     values: tuple[Int32, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, operator: str = ..., values: tuple[Int32, ...] | list[Int32] = ...) -> None: ...
+
 
 class NodeSelector(ApiStruct, frozen=True, kw_only=True, rename={"node_selector_terms": "nodeSelectorTerms"}):
     node_selector_terms: tuple[NodeSelectorTerm, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, node_selector_terms: tuple[NodeSelectorTerm, ...] | list[NodeSelectorTerm] = ...) -> None: ...
 
 
 class NodeSelectorTerm(ApiStruct, frozen=True, kw_only=True, rename={"match_expressions": "matchExpressions", "match_fields": "matchFields"}):
     match_expressions: tuple[NodeSelectorRequirement, ...] = ()
     match_fields: tuple[NodeSelectorRequirement, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, match_expressions: tuple[NodeSelectorRequirement, ...] | list[NodeSelectorRequirement] = ..., match_fields: tuple[NodeSelectorRequirement, ...] | list[NodeSelectorRequirement] = ...) -> None: ...
 
 
 class NodeSelectorRequirement(ApiStruct, frozen=True, kw_only=True):
@@ -980,14 +1098,23 @@ class NodeSelectorRequirement(ApiStruct, frozen=True, kw_only=True):
     operator: str = always("")
     values: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., operator: str = ..., values: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class TopologySelectorTerm(ApiStruct, frozen=True, kw_only=True, rename={"match_label_expressions": "matchLabelExpressions"}):
     match_label_expressions: tuple[TopologySelectorLabelRequirement, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, match_label_expressions: tuple[TopologySelectorLabelRequirement, ...] | list[TopologySelectorLabelRequirement] = ...) -> None: ...
 
 
 class TopologySelectorLabelRequirement(ApiStruct, frozen=True, kw_only=True):
     key: str = always("")
     values: tuple[str, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., values: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class Affinity(ApiStruct, frozen=True, kw_only=True, rename={"node_affinity": "nodeAffinity", "pod_affinity": "podAffinity", "pod_anti_affinity": "podAntiAffinity"}):
@@ -1000,10 +1127,16 @@ class PodAffinity(ApiStruct, frozen=True, kw_only=True, rename={"required_during
     required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] = ()
     preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] | list[PodAffinityTerm] = ..., preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] | list[WeightedPodAffinityTerm] = ...) -> None: ...
+
 
 class PodAntiAffinity(ApiStruct, frozen=True, kw_only=True, rename={"required_during_scheduling_ignored_during_execution": "requiredDuringSchedulingIgnoredDuringExecution", "preferred_during_scheduling_ignored_during_execution": "preferredDuringSchedulingIgnoredDuringExecution"}):
     required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] = ()
     preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] | list[PodAffinityTerm] = ..., preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] | list[WeightedPodAffinityTerm] = ...) -> None: ...
 
 
 class PodAffinityTerm(ApiStruct, frozen=True, kw_only=True, rename={"label_selector": "labelSelector", "topology_key": "topologyKey", "namespace_selector": "namespaceSelector", "match_label_keys": "matchLabelKeys", "mismatch_label_keys": "mismatchLabelKeys"}):
@@ -1014,6 +1147,9 @@ class PodAffinityTerm(ApiStruct, frozen=True, kw_only=True, rename={"label_selec
     match_label_keys: tuple[str, ...] = ()
     mismatch_label_keys: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, label_selector: meta_v1.LabelSelector | None = ..., namespaces: tuple[str, ...] | list[str] = ..., topology_key: str = ..., namespace_selector: meta_v1.LabelSelector | None = ..., match_label_keys: tuple[str, ...] | list[str] = ..., mismatch_label_keys: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class WeightedPodAffinityTerm(ApiStruct, frozen=True, kw_only=True, rename={"pod_affinity_term": "podAffinityTerm"}):
     weight: Int32 = always(0)
@@ -1023,6 +1159,9 @@ class WeightedPodAffinityTerm(ApiStruct, frozen=True, kw_only=True, rename={"pod
 class NodeAffinity(ApiStruct, frozen=True, kw_only=True, rename={"required_during_scheduling_ignored_during_execution": "requiredDuringSchedulingIgnoredDuringExecution", "preferred_during_scheduling_ignored_during_execution": "preferredDuringSchedulingIgnoredDuringExecution"}):
     required_during_scheduling_ignored_during_execution: NodeSelector | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferredSchedulingTerm, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, required_during_scheduling_ignored_during_execution: NodeSelector | None = ..., preferred_during_scheduling_ignored_during_execution: tuple[PreferredSchedulingTerm, ...] | list[PreferredSchedulingTerm] = ...) -> None: ...
 
 
 class PreferredSchedulingTerm(ApiStruct, frozen=True, kw_only=True):
@@ -1035,6 +1174,9 @@ class Taint(ApiStruct, frozen=True, kw_only=True, rename={"time_added": "timeAdd
     value: str = ""
     effect: str = always("")
     time_added: Time | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., value: str = ..., effect: str = ..., time_added: str | None = ...) -> None: ...
 
 
 class Toleration(ApiStruct, frozen=True, kw_only=True, rename={"toleration_seconds": "tolerationSeconds"}):
@@ -1094,6 +1236,9 @@ class PodSpec(ApiStruct, frozen=True, kw_only=True, rename={"init_containers": "
     scheduling_group: PodSchedulingGroup | None = None
     eviction_responders: tuple[EvictionResponder, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, volumes: tuple[Volume, ...] | list[Volume] = ..., init_containers: tuple[Container, ...] | list[Container] = ..., containers: tuple[Container, ...] | list[Container] = ..., ephemeral_containers: tuple[EphemeralContainer, ...] | list[EphemeralContainer] = ..., restart_policy: str = ..., termination_grace_period_seconds: Int64 | None = ..., active_deadline_seconds: Int64 | None = ..., dns_policy: str = ..., node_selector: Mapping[str, str] = ..., service_account_name: str = ..., service_account: str = ..., automount_service_account_token: bool | None = ..., node_name: str = ..., host_network: bool = ..., host_pid: bool = ..., host_ipc: bool = ..., share_process_namespace: bool | None = ..., security_context: PodSecurityContext | None = ..., image_pull_secrets: tuple[LocalObjectReference, ...] | list[LocalObjectReference] = ..., hostname: str = ..., subdomain: str = ..., affinity: Affinity | None = ..., scheduler_name: str = ..., tolerations: tuple[Toleration, ...] | list[Toleration] = ..., host_aliases: tuple[HostAlias, ...] | list[HostAlias] = ..., priority_class_name: str = ..., priority: Int32 | None = ..., dns_config: PodDNSConfig | None = ..., readiness_gates: tuple[PodReadinessGate, ...] | list[PodReadinessGate] = ..., runtime_class_name: str | None = ..., enable_service_links: bool | None = ..., preemption_policy: str | None = ..., overhead: Mapping[str, str] = ..., topology_spread_constraints: tuple[TopologySpreadConstraint, ...] | list[TopologySpreadConstraint] = ..., set_hostname_as_fqdn: bool | None = ..., os: PodOS | None = ..., host_users: bool | None = ..., scheduling_gates: tuple[PodSchedulingGate, ...] | list[PodSchedulingGate] = ..., resource_claims: tuple[PodResourceClaim, ...] | list[PodResourceClaim] = ..., resources: ResourceRequirements | None = ..., hostname_override: str | None = ..., scheduling_group: PodSchedulingGroup | None = ..., eviction_responders: tuple[EvictionResponder, ...] | list[EvictionResponder] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.node_selector and self.node_selector is not EMPTY_MAP:
             force_setattr(self, "node_selector", EMPTY_MAP)
@@ -1115,6 +1260,9 @@ class PodResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"reso
 class PodExtendedResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"request_mappings": "requestMappings", "resource_claim_name": "resourceClaimName"}):
     request_mappings: tuple[ContainerExtendedResourceRequest, ...] = always(())
     resource_claim_name: str = always("")
+
+    if TYPE_CHECKING:
+        def __init__(self, *, request_mappings: tuple[ContainerExtendedResourceRequest, ...] | list[ContainerExtendedResourceRequest] = ..., resource_claim_name: str = ...) -> None: ...
 
 
 class ContainerExtendedResourceRequest(ApiStruct, frozen=True, kw_only=True, rename={"container_name": "containerName", "resource_name": "resourceName", "request_name": "requestName"}):
@@ -1145,10 +1293,16 @@ class TopologySpreadConstraint(ApiStruct, frozen=True, kw_only=True, rename={"ma
     node_taints_policy: str | None = None
     match_label_keys: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, max_skew: Int32 = ..., topology_key: str = ..., when_unsatisfiable: str = ..., label_selector: meta_v1.LabelSelector | None = ..., min_domains: Int32 | None = ..., node_affinity_policy: str | None = ..., node_taints_policy: str | None = ..., match_label_keys: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class HostAlias(ApiStruct, frozen=True, kw_only=True):
     ip: str = always("")
     hostnames: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ip: str = ..., hostnames: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class PodSecurityContext(ApiStruct, frozen=True, kw_only=True, rename={"se_linux_options": "seLinuxOptions", "windows_options": "windowsOptions", "run_as_user": "runAsUser", "run_as_group": "runAsGroup", "run_as_non_root": "runAsNonRoot", "supplemental_groups": "supplementalGroups", "supplemental_groups_policy": "supplementalGroupsPolicy", "fs_group": "fsGroup", "fs_group_change_policy": "fsGroupChangePolicy", "seccomp_profile": "seccompProfile", "app_armor_profile": "appArmorProfile", "se_linux_change_policy": "seLinuxChangePolicy"}):
@@ -1166,6 +1320,9 @@ class PodSecurityContext(ApiStruct, frozen=True, kw_only=True, rename={"se_linux
     app_armor_profile: AppArmorProfile | None = None
     se_linux_change_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, se_linux_options: SELinuxOptions | None = ..., windows_options: WindowsSecurityContextOptions | None = ..., run_as_user: Int64 | None = ..., run_as_group: Int64 | None = ..., run_as_non_root: bool | None = ..., supplemental_groups: tuple[Int64, ...] | list[Int64] = ..., supplemental_groups_policy: str | None = ..., fs_group: Int64 | None = ..., sysctls: tuple[Sysctl, ...] | list[Sysctl] = ..., fs_group_change_policy: str | None = ..., seccomp_profile: SeccompProfile | None = ..., app_armor_profile: AppArmorProfile | None = ..., se_linux_change_policy: str | None = ...) -> None: ...
+
 
 class SeccompProfile(ApiStruct, frozen=True, kw_only=True, rename={"localhost_profile": "localhostProfile"}):
     type: str = always("")
@@ -1181,6 +1338,9 @@ class PodDNSConfig(ApiStruct, frozen=True, kw_only=True):
     nameservers: tuple[str, ...] = ()
     searches: tuple[str, ...] = ()
     options: tuple[PodDNSConfigOption, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, nameservers: tuple[str, ...] | list[str] = ..., searches: tuple[str, ...] | list[str] = ..., options: tuple[PodDNSConfigOption, ...] | list[PodDNSConfigOption] = ...) -> None: ...
 
 
 class PodDNSConfigOption(ApiStruct, frozen=True, kw_only=True):
@@ -1223,6 +1383,9 @@ class EphemeralContainerCommon(ApiStruct, frozen=True, kw_only=True, rename={"wo
     stdin_once: bool = False
     tty: bool = False
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., image: str = ..., command: tuple[str, ...] | list[str] = ..., args: tuple[str, ...] | list[str] = ..., working_dir: str = ..., ports: tuple[ContainerPort, ...] | list[ContainerPort] = ..., env_from: tuple[EnvFromSource, ...] | list[EnvFromSource] = ..., env: tuple[EnvVar, ...] | list[EnvVar] = ..., resources: ResourceRequirements = ..., resize_policy: tuple[ContainerResizePolicy, ...] | list[ContainerResizePolicy] = ..., restart_policy: str | None = ..., restart_policy_rules: tuple[ContainerRestartRule, ...] | list[ContainerRestartRule] = ..., volume_mounts: tuple[VolumeMount, ...] | list[VolumeMount] = ..., volume_devices: tuple[VolumeDevice, ...] | list[VolumeDevice] = ..., liveness_probe: Probe | None = ..., readiness_probe: Probe | None = ..., startup_probe: Probe | None = ..., lifecycle: Lifecycle | None = ..., termination_message_path: str = ..., termination_message_policy: str = ..., image_pull_policy: str = ..., security_context: SecurityContext | None = ..., stdin: bool = ..., stdin_once: bool = ..., tty: bool = ...) -> None: ...
+
 
 class EphemeralContainer(ApiStruct, frozen=True, kw_only=True, rename={"working_dir": "workingDir", "env_from": "envFrom", "resize_policy": "resizePolicy", "restart_policy": "restartPolicy", "restart_policy_rules": "restartPolicyRules", "volume_mounts": "volumeMounts", "volume_devices": "volumeDevices", "liveness_probe": "livenessProbe", "readiness_probe": "readinessProbe", "startup_probe": "startupProbe", "termination_message_path": "terminationMessagePath", "termination_message_policy": "terminationMessagePolicy", "image_pull_policy": "imagePullPolicy", "security_context": "securityContext", "stdin_once": "stdinOnce", "target_container_name": "targetContainerName"}):
     name: str = always("")
@@ -1251,6 +1414,9 @@ class EphemeralContainer(ApiStruct, frozen=True, kw_only=True, rename={"working_
     stdin_once: bool = False
     tty: bool = False
     target_container_name: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., image: str = ..., command: tuple[str, ...] | list[str] = ..., args: tuple[str, ...] | list[str] = ..., working_dir: str = ..., ports: tuple[ContainerPort, ...] | list[ContainerPort] = ..., env_from: tuple[EnvFromSource, ...] | list[EnvFromSource] = ..., env: tuple[EnvVar, ...] | list[EnvVar] = ..., resources: ResourceRequirements = ..., resize_policy: tuple[ContainerResizePolicy, ...] | list[ContainerResizePolicy] = ..., restart_policy: str | None = ..., restart_policy_rules: tuple[ContainerRestartRule, ...] | list[ContainerRestartRule] = ..., volume_mounts: tuple[VolumeMount, ...] | list[VolumeMount] = ..., volume_devices: tuple[VolumeDevice, ...] | list[VolumeDevice] = ..., liveness_probe: Probe | None = ..., readiness_probe: Probe | None = ..., startup_probe: Probe | None = ..., lifecycle: Lifecycle | None = ..., termination_message_path: str = ..., termination_message_policy: str = ..., image_pull_policy: str = ..., security_context: SecurityContext | None = ..., stdin: bool = ..., stdin_once: bool = ..., tty: bool = ..., target_container_name: str = ...) -> None: ...
 
 
 class EvictionResponder(ApiStruct, frozen=True, kw_only=True):
@@ -1282,6 +1448,9 @@ class PodStatus(ApiStruct, frozen=True, kw_only=True, rename={"observed_generati
     node_allocatable_resource_claim_statuses: tuple[NodeAllocatableResourceClaimStatus, ...] = ()
     volume_health: tuple[PodVolumeHealth, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 = ..., phase: str = ..., conditions: tuple[PodCondition, ...] | list[PodCondition] = ..., message: str = ..., reason: str = ..., nominated_node_name: str = ..., host_ip: str = ..., host_ips: tuple[HostIP, ...] | list[HostIP] = ..., pod_ip: str = ..., pod_ips: tuple[PodIP, ...] | list[PodIP] = ..., start_time: str | None = ..., init_container_statuses: tuple[ContainerStatus, ...] | list[ContainerStatus] = ..., container_statuses: tuple[ContainerStatus, ...] | list[ContainerStatus] = ..., qos_class: str = ..., ephemeral_container_statuses: tuple[ContainerStatus, ...] | list[ContainerStatus] = ..., resize: str = ..., resource_claim_statuses: tuple[PodResourceClaimStatus, ...] | list[PodResourceClaimStatus] = ..., extended_resource_claim_status: PodExtendedResourceClaimStatus | None = ..., allocated_resources: Mapping[str, str] = ..., resources: ResourceRequirements | None = ..., node_allocatable_resource_claim_statuses: tuple[NodeAllocatableResourceClaimStatus, ...] | list[NodeAllocatableResourceClaimStatus] = ..., volume_health: tuple[PodVolumeHealth, ...] | list[PodVolumeHealth] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.allocated_resources and self.allocated_resources is not EMPTY_MAP:
             force_setattr(self, "allocated_resources", EMPTY_MAP)
@@ -1301,6 +1470,9 @@ class PodList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiV
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Pod, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Pod, ...] | list[Pod] = ...) -> None: ...
+
 
 class PodTemplateSpec(ApiStruct, frozen=True, kw_only=True):
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
@@ -1319,6 +1491,9 @@ class PodTemplateList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodTemplate, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodTemplate, ...] | list[PodTemplate] = ...) -> None: ...
 
 
 class ReplicationControllerSpec(ApiStruct, frozen=True, kw_only=True, rename={"min_ready_seconds": "minReadySeconds"}):
@@ -1340,6 +1515,9 @@ class ReplicationControllerStatus(ApiStruct, frozen=True, kw_only=True, rename={
     observed_generation: Int64 = 0
     conditions: tuple[ReplicationControllerCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, replicas: Int32 = ..., fully_labeled_replicas: Int32 = ..., ready_replicas: Int32 = ..., available_replicas: Int32 = ..., observed_generation: Int64 = ..., conditions: tuple[ReplicationControllerCondition, ...] | list[ReplicationControllerCondition] = ...) -> None: ...
+
 
 class ReplicationControllerCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_transition_time": "lastTransitionTime"}):
     type: str = always("")
@@ -1347,6 +1525,9 @@ class ReplicationControllerCondition(ApiStruct, frozen=True, kw_only=True, renam
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class ReplicationController(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -1363,6 +1544,9 @@ class ReplicationControllerList(ApiStruct, frozen=True, kw_only=True, rename={"a
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ReplicationController, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ReplicationController, ...] | list[ReplicationController] = ...) -> None: ...
+
 
 class SessionAffinityConfig(ApiStruct, frozen=True, kw_only=True, rename={"client_ip": "clientIP"}):
     client_ip: ClientIPConfig | None = None
@@ -1375,10 +1559,16 @@ class ClientIPConfig(ApiStruct, frozen=True, kw_only=True, rename={"timeout_seco
 class LoadBalancerStatus(ApiStruct, frozen=True, kw_only=True):
     ingress: tuple[LoadBalancerIngress, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, ingress: tuple[LoadBalancerIngress, ...] | list[LoadBalancerIngress] = ...) -> None: ...
+
 
 class ServiceStatus(ApiStruct, frozen=True, kw_only=True, rename={"load_balancer": "loadBalancer"}):
     load_balancer: LoadBalancerStatus = shared(LoadBalancerStatus)
     conditions: tuple[meta_v1.Condition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, load_balancer: LoadBalancerStatus = ..., conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
 
 
 class LoadBalancerIngress(ApiStruct, frozen=True, kw_only=True, rename={"ip_mode": "ipMode"}):
@@ -1386,6 +1576,9 @@ class LoadBalancerIngress(ApiStruct, frozen=True, kw_only=True, rename={"ip_mode
     hostname: str = ""
     ip_mode: str | None = None
     ports: tuple[PortStatus, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ip: str = ..., hostname: str = ..., ip_mode: str | None = ..., ports: tuple[PortStatus, ...] | list[PortStatus] = ...) -> None: ...
 
 
 class ServiceSpec(ApiStruct, frozen=True, kw_only=True, rename={"cluster_ip": "clusterIP", "cluster_ips": "clusterIPs", "external_ips": "externalIPs", "session_affinity": "sessionAffinity", "load_balancer_ip": "loadBalancerIP", "load_balancer_source_ranges": "loadBalancerSourceRanges", "external_name": "externalName", "external_traffic_policy": "externalTrafficPolicy", "health_check_node_port": "healthCheckNodePort", "publish_not_ready_addresses": "publishNotReadyAddresses", "session_affinity_config": "sessionAffinityConfig", "ip_families": "ipFamilies", "ip_family_policy": "ipFamilyPolicy", "allocate_load_balancer_node_ports": "allocateLoadBalancerNodePorts", "load_balancer_class": "loadBalancerClass", "internal_traffic_policy": "internalTrafficPolicy", "traffic_distribution": "trafficDistribution"}):
@@ -1409,6 +1602,9 @@ class ServiceSpec(ApiStruct, frozen=True, kw_only=True, rename={"cluster_ip": "c
     load_balancer_class: str | None = None
     internal_traffic_policy: str | None = None
     traffic_distribution: str | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ports: tuple[ServicePort, ...] | list[ServicePort] = ..., selector: Mapping[str, str] = ..., cluster_ip: str = ..., cluster_ips: tuple[str, ...] | list[str] = ..., type: str = ..., external_ips: tuple[str, ...] | list[str] = ..., session_affinity: str = ..., load_balancer_ip: str = ..., load_balancer_source_ranges: tuple[str, ...] | list[str] = ..., external_name: str = ..., external_traffic_policy: str = ..., health_check_node_port: Int32 = ..., publish_not_ready_addresses: bool = ..., session_affinity_config: SessionAffinityConfig | None = ..., ip_families: tuple[str, ...] | list[str] = ..., ip_family_policy: str | None = ..., allocate_load_balancer_node_ports: bool | None = ..., load_balancer_class: str | None = ..., internal_traffic_policy: str | None = ..., traffic_distribution: str | None = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.selector and self.selector is not EMPTY_MAP:
@@ -1438,6 +1634,9 @@ class ServiceList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Service, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Service, ...] | list[Service] = ...) -> None: ...
+
 
 class ServiceAccount(ApiStruct, frozen=True, kw_only=True, rename={"image_pull_secrets": "imagePullSecrets", "automount_service_account_token": "automountServiceAccountToken", "api_version": "apiVersion"}):
     kind: str = always("ServiceAccount")
@@ -1447,12 +1646,18 @@ class ServiceAccount(ApiStruct, frozen=True, kw_only=True, rename={"image_pull_s
     image_pull_secrets: tuple[LocalObjectReference, ...] = ()
     automount_service_account_token: bool | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., secrets: tuple[ObjectReference, ...] | list[ObjectReference] = ..., image_pull_secrets: tuple[LocalObjectReference, ...] | list[LocalObjectReference] = ..., automount_service_account_token: bool | None = ...) -> None: ...
+
 
 class ServiceAccountList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ServiceAccountList")
     api_version: str = always("v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ServiceAccount, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ServiceAccount, ...] | list[ServiceAccount] = ...) -> None: ...
 
 
 class Endpoints(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -1461,11 +1666,17 @@ class Endpoints(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     subsets: tuple[EndpointSubset, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., subsets: tuple[EndpointSubset, ...] | list[EndpointSubset] = ...) -> None: ...
+
 
 class EndpointSubset(ApiStruct, frozen=True, kw_only=True, rename={"not_ready_addresses": "notReadyAddresses"}):
     addresses: tuple[EndpointAddress, ...] = ()
     not_ready_addresses: tuple[EndpointAddress, ...] = ()
     ports: tuple[EndpointPort, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, addresses: tuple[EndpointAddress, ...] | list[EndpointAddress] = ..., not_ready_addresses: tuple[EndpointAddress, ...] | list[EndpointAddress] = ..., ports: tuple[EndpointPort, ...] | list[EndpointPort] = ...) -> None: ...
 
 
 class EndpointAddress(ApiStruct, frozen=True, kw_only=True, rename={"node_name": "nodeName", "target_ref": "targetRef"}):
@@ -1488,6 +1699,9 @@ class EndpointsList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Endpoints, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Endpoints, ...] | list[Endpoints] = ...) -> None: ...
+
 
 class NodeSpec(ApiStruct, frozen=True, kw_only=True, rename={"pod_cidr": "podCIDR", "pod_cidrs": "podCIDRs", "provider_id": "providerID", "config_source": "configSource", "external_id": "externalID", "pod_preemption_policy": "podPreemptionPolicy"}):
     pod_cidr: str = ""
@@ -1499,9 +1713,15 @@ class NodeSpec(ApiStruct, frozen=True, kw_only=True, rename={"pod_cidr": "podCID
     external_id: str = ""
     pod_preemption_policy: NodePodPreemptionPolicy | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, pod_cidr: str = ..., pod_cidrs: tuple[str, ...] | list[str] = ..., provider_id: str = ..., unschedulable: bool = ..., taints: tuple[Taint, ...] | list[Taint] = ..., config_source: NodeConfigSource | None = ..., external_id: str = ..., pod_preemption_policy: NodePodPreemptionPolicy | None = ...) -> None: ...
+
 
 class NodePodPreemptionPolicy(ApiStruct, frozen=True, kw_only=True, rename={"disable_resize_preemption": "disableResizePreemption"}):
     disable_resize_preemption: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, disable_resize_preemption: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class NodeConfigSource(ApiStruct, frozen=True, kw_only=True, rename={"config_map": "configMap"}):
@@ -1579,6 +1799,9 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True, rename={"daemon_endpoints
     features: NodeFeatures | None = None
     declared_features: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, capacity: Mapping[str, str] = ..., allocatable: Mapping[str, str] = ..., phase: str = ..., conditions: tuple[NodeCondition, ...] | list[NodeCondition] = ..., addresses: tuple[NodeAddress, ...] | list[NodeAddress] = ..., daemon_endpoints: NodeDaemonEndpoints = ..., node_info: NodeSystemInfo = ..., images: tuple[ContainerImage, ...] | list[ContainerImage] = ..., volumes_in_use: tuple[str, ...] | list[str] = ..., volumes_attached: tuple[AttachedVolume, ...] | list[AttachedVolume] = ..., config: NodeConfigStatus | None = ..., runtime_handlers: tuple[NodeRuntimeHandler, ...] | list[NodeRuntimeHandler] = ..., features: NodeFeatures | None = ..., declared_features: tuple[str, ...] | list[str] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.capacity and self.capacity is not EMPTY_MAP:
             force_setattr(self, "capacity", EMPTY_MAP)
@@ -1594,6 +1817,9 @@ class AttachedVolume(ApiStruct, frozen=True, kw_only=True, rename={"device_path"
 class AvoidPods(ApiStruct, frozen=True, kw_only=True, rename={"prefer_avoid_pods": "preferAvoidPods"}):
     prefer_avoid_pods: tuple[PreferAvoidPodsEntry, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, prefer_avoid_pods: tuple[PreferAvoidPodsEntry, ...] | list[PreferAvoidPodsEntry] = ...) -> None: ...
+
 
 class PodSignature(ApiStruct, frozen=True, kw_only=True, rename={"pod_controller": "podController"}):
     pod_controller: meta_v1.OwnerReference | None = None
@@ -1605,10 +1831,16 @@ class PreferAvoidPodsEntry(ApiStruct, frozen=True, kw_only=True, rename={"pod_si
     reason: str = ""
     message: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, pod_signature: PodSignature = ..., eviction_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
 
 class ContainerImage(ApiStruct, frozen=True, kw_only=True, rename={"size_bytes": "sizeBytes"}):
     names: tuple[str, ...] = always(())
     size_bytes: Int64 = 0
+
+    if TYPE_CHECKING:
+        def __init__(self, *, names: tuple[str, ...] | list[str] = ..., size_bytes: Int64 = ...) -> None: ...
 
 
 class NodeCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_heartbeat_time": "lastHeartbeatTime", "last_transition_time": "lastTransitionTime"}):
@@ -1618,6 +1850,9 @@ class NodeCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_heartbea
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_heartbeat_time: str | None = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class NodeAddress(ApiStruct, frozen=True, kw_only=True):
@@ -1639,14 +1874,23 @@ class NodeList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "api
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Node, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Node, ...] | list[Node] = ...) -> None: ...
+
 
 class NamespaceSpec(ApiStruct, frozen=True, kw_only=True):
     finalizers: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, finalizers: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class NamespaceStatus(ApiStruct, frozen=True, kw_only=True):
     phase: str = ""
     conditions: tuple[NamespaceCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, phase: str = ..., conditions: tuple[NamespaceCondition, ...] | list[NamespaceCondition] = ...) -> None: ...
 
 
 class NamespaceCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_transition_time": "lastTransitionTime"}):
@@ -1655,6 +1899,9 @@ class NamespaceCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_tra
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class Namespace(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -1670,6 +1917,9 @@ class NamespaceList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     api_version: str = always("v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Namespace, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Namespace, ...] | list[Namespace] = ...) -> None: ...
 
 
 class ObjectReference(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion", "resource_version": "resourceVersion", "field_path": "fieldPath"}):
@@ -1707,6 +1957,9 @@ class PodLogOptions(ApiStruct, frozen=True, kw_only=True, rename={"since_seconds
     insecure_skip_tls_verify_backend: bool = False
     stream: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., container: str = ..., follow: bool = ..., previous: bool = ..., since_seconds: Int64 | None = ..., since_time: str | None = ..., timestamps: bool = ..., tail_lines: Int64 | None = ..., limit_bytes: Int64 | None = ..., insecure_skip_tls_verify_backend: bool = ..., stream: str | None = ...) -> None: ...
+
 
 class PodAttachOptions(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("PodAttachOptions")
@@ -1728,11 +1981,17 @@ class PodExecOptions(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     container: str = ""
     command: tuple[str, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., stdin: bool = ..., stdout: bool = ..., stderr: bool = ..., tty: bool = ..., container: str = ..., command: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class PodPortForwardOptions(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("PodPortForwardOptions")
     api_version: str = always("v1")
     ports: tuple[Int32, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., ports: tuple[Int32, ...] | list[Int32] = ...) -> None: ...
 
 
 class PodProxyOptions(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -1793,10 +2052,16 @@ class Event(ApiStruct, frozen=True, kw_only=True, rename={"involved_object": "in
     reporting_component: str = always("")
     reporting_instance: str = always("")
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., involved_object: ObjectReference = ..., reason: str = ..., message: str = ..., source: EventSource = ..., first_timestamp: str | None = ..., last_timestamp: str | None = ..., count: Int32 = ..., type: str = ..., event_time: str | None = ..., series: EventSeries | None = ..., action: str = ..., related: ObjectReference | None = ..., reporting_component: str = ..., reporting_instance: str = ...) -> None: ...
+
 
 class EventSeries(ApiStruct, frozen=True, kw_only=True, rename={"last_observed_time": "lastObservedTime"}):
     count: Int32 = 0
     last_observed_time: MicroTime | None = always(None)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, count: Int32 = ..., last_observed_time: str | None = ...) -> None: ...
 
 
 class EventList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -1804,6 +2069,9 @@ class EventList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     api_version: str = always("v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Event, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Event, ...] | list[Event] = ...) -> None: ...
 
 
 class LimitRangeItem(ApiStruct, frozen=True, kw_only=True, rename={"default_request": "defaultRequest", "max_limit_request_ratio": "maxLimitRequestRatio"}):
@@ -1813,6 +2081,9 @@ class LimitRangeItem(ApiStruct, frozen=True, kw_only=True, rename={"default_requ
     default: Mapping[str, Quantity] = EMPTY_MAP
     default_request: Mapping[str, Quantity] = EMPTY_MAP
     max_limit_request_ratio: Mapping[str, Quantity] = EMPTY_MAP
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., max: Mapping[str, str] = ..., min: Mapping[str, str] = ..., default: Mapping[str, str] = ..., default_request: Mapping[str, str] = ..., max_limit_request_ratio: Mapping[str, str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.max and self.max is not EMPTY_MAP:
@@ -1830,6 +2101,9 @@ class LimitRangeItem(ApiStruct, frozen=True, kw_only=True, rename={"default_requ
 class LimitRangeSpec(ApiStruct, frozen=True, kw_only=True):
     limits: tuple[LimitRangeItem, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, limits: tuple[LimitRangeItem, ...] | list[LimitRangeItem] = ...) -> None: ...
+
 
 class LimitRange(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("LimitRange")
@@ -1844,11 +2118,17 @@ class LimitRangeList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[LimitRange, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[LimitRange, ...] | list[LimitRange] = ...) -> None: ...
+
 
 class ResourceQuotaSpec(ApiStruct, frozen=True, kw_only=True, rename={"scope_selector": "scopeSelector"}):
     hard: Mapping[str, Quantity] = EMPTY_MAP
     scopes: tuple[str, ...] = ()
     scope_selector: ScopeSelector | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, hard: Mapping[str, str] = ..., scopes: tuple[str, ...] | list[str] = ..., scope_selector: ScopeSelector | None = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.hard and self.hard is not EMPTY_MAP:
@@ -1858,16 +2138,25 @@ class ResourceQuotaSpec(ApiStruct, frozen=True, kw_only=True, rename={"scope_sel
 class ScopeSelector(ApiStruct, frozen=True, kw_only=True, rename={"match_expressions": "matchExpressions"}):
     match_expressions: tuple[ScopedResourceSelectorRequirement, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, match_expressions: tuple[ScopedResourceSelectorRequirement, ...] | list[ScopedResourceSelectorRequirement] = ...) -> None: ...
+
 
 class ScopedResourceSelectorRequirement(ApiStruct, frozen=True, kw_only=True, rename={"scope_name": "scopeName"}):
     scope_name: str = always("")
     operator: str = always("")
     values: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, scope_name: str = ..., operator: str = ..., values: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class ResourceQuotaStatus(ApiStruct, frozen=True, kw_only=True):
     hard: Mapping[str, Quantity] = EMPTY_MAP
     used: Mapping[str, Quantity] = EMPTY_MAP
+
+    if TYPE_CHECKING:
+        def __init__(self, *, hard: Mapping[str, str] = ..., used: Mapping[str, str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.hard and self.hard is not EMPTY_MAP:
@@ -1889,6 +2178,9 @@ class ResourceQuotaList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     api_version: str = always("v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ResourceQuota, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ResourceQuota, ...] | list[ResourceQuota] = ...) -> None: ...
 
 
 class Secret(ApiStruct, frozen=True, kw_only=True, rename={"string_data": "stringData", "api_version": "apiVersion"}):
@@ -1913,6 +2205,9 @@ class SecretList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "a
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Secret, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Secret, ...] | list[Secret] = ...) -> None: ...
+
 
 class ConfigMap(ApiStruct, frozen=True, kw_only=True, rename={"binary_data": "binaryData", "api_version": "apiVersion"}):
     kind: str = always("ConfigMap")
@@ -1935,6 +2230,9 @@ class ConfigMapList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ConfigMap, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ConfigMap, ...] | list[ConfigMap] = ...) -> None: ...
+
 
 class ComponentCondition(ApiStruct, frozen=True, kw_only=True):
     type: str = always("")
@@ -1949,6 +2247,9 @@ class ComponentStatus(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     conditions: tuple[ComponentCondition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., conditions: tuple[ComponentCondition, ...] | list[ComponentCondition] = ...) -> None: ...
+
 
 class ComponentStatusList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ComponentStatusList")
@@ -1956,11 +2257,17 @@ class ComponentStatusList(ApiStruct, frozen=True, kw_only=True, rename={"api_ver
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ComponentStatus, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ComponentStatus, ...] | list[ComponentStatus] = ...) -> None: ...
+
 
 class DownwardAPIVolumeSource(ApiStruct, frozen=True, kw_only=True, rename={"default_mode": "defaultMode", "default_user": "defaultUser"}):
     items: tuple[DownwardAPIVolumeFile, ...] = ()
     default_mode: Int32 | None = None
     default_user: Int64 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, items: tuple[DownwardAPIVolumeFile, ...] | list[DownwardAPIVolumeFile] = ..., default_mode: Int32 | None = ..., default_user: Int64 | None = ...) -> None: ...
 
 
 class DownwardAPIVolumeFile(ApiStruct, frozen=True, kw_only=True, rename={"field_ref": "fieldRef", "resource_field_ref": "resourceFieldRef"}):
@@ -1973,6 +2280,9 @@ class DownwardAPIVolumeFile(ApiStruct, frozen=True, kw_only=True, rename={"field
 
 class DownwardAPIProjection(ApiStruct, frozen=True, kw_only=True):
     items: tuple[DownwardAPIVolumeFile, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, items: tuple[DownwardAPIVolumeFile, ...] | list[DownwardAPIVolumeFile] = ...) -> None: ...
 
 
 class SecurityContext(ApiStruct, frozen=True, kw_only=True, rename={"se_linux_options": "seLinuxOptions", "windows_options": "windowsOptions", "run_as_user": "runAsUser", "run_as_group": "runAsGroup", "run_as_non_root": "runAsNonRoot", "read_only_root_filesystem": "readOnlyRootFilesystem", "allow_privilege_escalation": "allowPrivilegeEscalation", "proc_mount": "procMount", "seccomp_profile": "seccompProfile", "app_armor_profile": "appArmorProfile"}):
@@ -2034,16 +2344,25 @@ class NodeAllocatableResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, r
     mapping: tuple[NodeAllocatableMappedResources, ...] = ()
     overhead: tuple[NodeAllocatableOverheadResources, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, resource_claim_name: str = ..., containers: tuple[str, ...] | list[str] = ..., mapping: tuple[NodeAllocatableMappedResources, ...] | list[NodeAllocatableMappedResources] = ..., overhead: tuple[NodeAllocatableOverheadResources, ...] | list[NodeAllocatableOverheadResources] = ...) -> None: ...
+
 
 class NodeAllocatableMappedResources(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
     quantity: Quantity | None = always(None)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., quantity: str | None = ...) -> None: ...
 
 
 class NodeAllocatableOverheadResources(ApiStruct, frozen=True, kw_only=True, rename={"per_pod": "perPod", "per_container": "perContainer"}):
     name: str = always("")
     per_pod: Quantity | None = None
     per_container: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., per_pod: str | None = ..., per_container: str | None = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -15,6 +16,9 @@ class MetricValueList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("custom.metrics.k8s.io/v1beta2")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[MetricValue, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[MetricValue, ...] | list[MetricValue] = ...) -> None: ...
 
 
 class MetricIdentifier(ApiStruct, frozen=True, kw_only=True):
@@ -30,6 +34,9 @@ class MetricValue(ApiStruct, frozen=True, kw_only=True, rename={"described_objec
     timestamp: Time | None = always(None)
     window_seconds: Int64 | None = None
     value: Quantity = always(Quantity("0"))
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., described_object: core_v1.ObjectReference = ..., metric: MetricIdentifier = ..., timestamp: str | None = ..., window_seconds: Int64 | None = ..., value: str = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

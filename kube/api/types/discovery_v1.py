@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, always, shared
@@ -17,6 +18,9 @@ class EndpointSlice(ApiStruct, frozen=True, kw_only=True, rename={"address_type"
     address_type: str = always("")
     endpoints: tuple[Endpoint, ...] = always(())
     ports: tuple[EndpointPort, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., address_type: str = ..., endpoints: tuple[Endpoint, ...] | list[Endpoint] = ..., ports: tuple[EndpointPort, ...] | list[EndpointPort] = ...) -> None: ...
 
 
 class EndpointConditions(ApiStruct, frozen=True, kw_only=True):
@@ -35,6 +39,9 @@ class Endpoint(ApiStruct, frozen=True, kw_only=True, rename={"target_ref": "targ
     zone: str | None = None
     hints: EndpointHints | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, addresses: tuple[str, ...] | list[str] = ..., conditions: EndpointConditions = ..., hostname: str | None = ..., target_ref: core_v1.ObjectReference | None = ..., deprecated_topology: Mapping[str, str] = ..., node_name: str | None = ..., zone: str | None = ..., hints: EndpointHints | None = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.deprecated_topology and self.deprecated_topology is not EMPTY_MAP:
             force_setattr(self, "deprecated_topology", EMPTY_MAP)
@@ -43,6 +50,9 @@ class Endpoint(ApiStruct, frozen=True, kw_only=True, rename={"target_ref": "targ
 class EndpointHints(ApiStruct, frozen=True, kw_only=True, rename={"for_zones": "forZones", "for_nodes": "forNodes"}):
     for_zones: tuple[ForZone, ...] = ()
     for_nodes: tuple[ForNode, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, for_zones: tuple[ForZone, ...] | list[ForZone] = ..., for_nodes: tuple[ForNode, ...] | list[ForNode] = ...) -> None: ...
 
 
 class ForZone(ApiStruct, frozen=True, kw_only=True):
@@ -65,6 +75,9 @@ class EndpointSliceList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     api_version: str = always("discovery.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[EndpointSlice, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[EndpointSlice, ...] | list[EndpointSlice] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import MicroTime, Time
@@ -28,10 +29,16 @@ class Event(ApiStruct, frozen=True, kw_only=True, rename={"event_time": "eventTi
     deprecated_last_timestamp: Time | None = always(None)
     deprecated_count: Int32 = 0
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., event_time: str | None = ..., series: EventSeries | None = ..., reporting_controller: str = ..., reporting_instance: str = ..., action: str = ..., reason: str = ..., regarding: core_v1.ObjectReference = ..., related: core_v1.ObjectReference | None = ..., note: str = ..., type: str = ..., deprecated_source: core_v1.EventSource = ..., deprecated_first_timestamp: str | None = ..., deprecated_last_timestamp: str | None = ..., deprecated_count: Int32 = ...) -> None: ...
+
 
 class EventSeries(ApiStruct, frozen=True, kw_only=True, rename={"last_observed_time": "lastObservedTime"}):
     count: Int32 = always(0)
     last_observed_time: MicroTime | None = always(None)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, count: Int32 = ..., last_observed_time: str | None = ...) -> None: ...
 
 
 class EventList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -39,6 +46,9 @@ class EventList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "ap
     api_version: str = always("events.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Event, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Event, ...] | list[Event] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -16,6 +17,9 @@ class ExternalMetricValueList(ApiStruct, frozen=True, kw_only=True, rename={"api
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ExternalMetricValue, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ExternalMetricValue, ...] | list[ExternalMetricValue] = ...) -> None: ...
+
 
 class ExternalMetricValue(ApiStruct, frozen=True, kw_only=True, rename={"metric_name": "metricName", "metric_labels": "metricLabels", "api_version": "apiVersion"}):
     kind: str = always("ExternalMetricValue")
@@ -25,6 +29,9 @@ class ExternalMetricValue(ApiStruct, frozen=True, kw_only=True, rename={"metric_
     timestamp: Time | None = always(None)
     window: Int64 | None = None
     value: Quantity = always(Quantity("0"))
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metric_name: str = ..., metric_labels: Mapping[str, str] = ..., timestamp: str | None = ..., window: Int64 | None = ..., value: str = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

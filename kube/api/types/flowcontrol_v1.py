@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.time import Time
@@ -18,9 +19,15 @@ class FlowSchemaSpec(ApiStruct, frozen=True, kw_only=True, rename={"priority_lev
     distinguisher_method: FlowDistinguisherMethod | None = None
     rules: tuple[PolicyRulesWithSubjects, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, priority_level_configuration: PriorityLevelConfigurationReference = ..., matching_precedence: Int32 = ..., distinguisher_method: FlowDistinguisherMethod | None = ..., rules: tuple[PolicyRulesWithSubjects, ...] | list[PolicyRulesWithSubjects] = ...) -> None: ...
+
 
 class FlowSchemaStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[FlowSchemaCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[FlowSchemaCondition, ...] | list[FlowSchemaCondition] = ...) -> None: ...
 
 
 class FlowSchema(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -37,6 +44,9 @@ class FlowSchemaList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[FlowSchema, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[FlowSchema, ...] | list[FlowSchema] = ...) -> None: ...
+
 
 class FlowDistinguisherMethod(ApiStruct, frozen=True, kw_only=True):
     type: str = always("")
@@ -46,6 +56,9 @@ class PolicyRulesWithSubjects(ApiStruct, frozen=True, kw_only=True, rename={"res
     subjects: tuple[Subject, ...] = always(())
     resource_rules: tuple[ResourcePolicyRule, ...] = ()
     non_resource_rules: tuple[NonResourcePolicyRule, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, subjects: tuple[Subject, ...] | list[Subject] = ..., resource_rules: tuple[ResourcePolicyRule, ...] | list[ResourcePolicyRule] = ..., non_resource_rules: tuple[NonResourcePolicyRule, ...] | list[NonResourcePolicyRule] = ...) -> None: ...
 
 
 class Subject(ApiStruct, frozen=True, kw_only=True, rename={"service_account": "serviceAccount"}):
@@ -75,10 +88,16 @@ class ResourcePolicyRule(ApiStruct, frozen=True, kw_only=True, rename={"api_grou
     cluster_scope: bool = False
     namespaces: tuple[str, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, verbs: tuple[str, ...] | list[str] = ..., api_groups: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., cluster_scope: bool = ..., namespaces: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class NonResourcePolicyRule(ApiStruct, frozen=True, kw_only=True, rename={"non_resource_urls": "nonResourceURLs"}):
     verbs: tuple[str, ...] = always(())
     non_resource_urls: tuple[str, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, verbs: tuple[str, ...] | list[str] = ..., non_resource_urls: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class FlowSchemaCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_transition_time": "lastTransitionTime"}):
@@ -87,6 +106,9 @@ class FlowSchemaCondition(ApiStruct, frozen=True, kw_only=True, rename={"last_tr
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class PriorityLevelConfigurationSpec(ApiStruct, frozen=True, kw_only=True):
@@ -97,6 +119,9 @@ class PriorityLevelConfigurationSpec(ApiStruct, frozen=True, kw_only=True):
 
 class PriorityLevelConfigurationStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[PriorityLevelConfigurationCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[PriorityLevelConfigurationCondition, ...] | list[PriorityLevelConfigurationCondition] = ...) -> None: ...
 
 
 class PriorityLevelConfiguration(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -112,6 +137,9 @@ class PriorityLevelConfigurationList(ApiStruct, frozen=True, kw_only=True, renam
     api_version: str = always("flowcontrol.apiserver.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PriorityLevelConfiguration, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PriorityLevelConfiguration, ...] | list[PriorityLevelConfiguration] = ...) -> None: ...
 
 
 class LimitResponse(ApiStruct, frozen=True, kw_only=True):
@@ -143,6 +171,9 @@ class PriorityLevelConfigurationCondition(ApiStruct, frozen=True, kw_only=True, 
     last_transition_time: Time | None = always(None)
     reason: str = ""
     message: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

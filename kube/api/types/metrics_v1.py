@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -18,12 +19,18 @@ class NodeMetrics(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     window: Duration = always(Duration("0s"))
     usage: Mapping[str, Quantity] = always({})
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., timestamp: str | None = ..., window: str = ..., usage: Mapping[str, str] = ...) -> None: ...
+
 
 class NodeMetricsList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("NodeMetricsList")
     api_version: str = always("metrics.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[NodeMetrics, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[NodeMetrics, ...] | list[NodeMetrics] = ...) -> None: ...
 
 
 class PodMetrics(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -34,6 +41,9 @@ class PodMetrics(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "a
     window: Duration = always(Duration("0s"))
     containers: tuple[ContainerMetrics, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., timestamp: str | None = ..., window: str = ..., containers: tuple[ContainerMetrics, ...] | list[ContainerMetrics] = ...) -> None: ...
+
 
 class PodMetricsList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("PodMetricsList")
@@ -41,10 +51,16 @@ class PodMetricsList(ApiStruct, frozen=True, kw_only=True, rename={"api_version"
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodMetrics, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodMetrics, ...] | list[PodMetrics] = ...) -> None: ...
+
 
 class ContainerMetrics(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
     usage: Mapping[str, Quantity] = always({})
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., usage: Mapping[str, str] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

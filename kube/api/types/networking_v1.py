@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, IntOrString, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -13,6 +14,9 @@ class NetworkPolicySpec(ApiStruct, frozen=True, kw_only=True, rename={"pod_selec
     ingress: tuple[NetworkPolicyIngressRule, ...] = ()
     egress: tuple[NetworkPolicyEgressRule, ...] = ()
     policy_types: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, pod_selector: meta_v1.LabelSelector = ..., ingress: tuple[NetworkPolicyIngressRule, ...] | list[NetworkPolicyIngressRule] = ..., egress: tuple[NetworkPolicyEgressRule, ...] | list[NetworkPolicyEgressRule] = ..., policy_types: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class NetworkPolicy(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -26,10 +30,16 @@ class NetworkPolicyIngressRule(ApiStruct, frozen=True, kw_only=True, rename={"fr
     ports: tuple[NetworkPolicyPort, ...] = ()
     from_: tuple[NetworkPolicyPeer, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, ports: tuple[NetworkPolicyPort, ...] | list[NetworkPolicyPort] = ..., from_: tuple[NetworkPolicyPeer, ...] | list[NetworkPolicyPeer] = ...) -> None: ...
+
 
 class NetworkPolicyEgressRule(ApiStruct, frozen=True, kw_only=True):
     ports: tuple[NetworkPolicyPort, ...] = ()
     to: tuple[NetworkPolicyPeer, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ports: tuple[NetworkPolicyPort, ...] | list[NetworkPolicyPort] = ..., to: tuple[NetworkPolicyPeer, ...] | list[NetworkPolicyPeer] = ...) -> None: ...
 
 
 class NetworkPolicyPort(ApiStruct, frozen=True, kw_only=True, rename={"end_port": "endPort"}):
@@ -41,6 +51,9 @@ class NetworkPolicyPort(ApiStruct, frozen=True, kw_only=True, rename={"end_port"
 class IPBlock(ApiStruct, frozen=True, kw_only=True, rename={"except_": "except"}):
     cidr: str = always("")
     except_: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, cidr: str = ..., except_: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class NetworkPolicyPeer(ApiStruct, frozen=True, kw_only=True, rename={"pod_selector": "podSelector", "namespace_selector": "namespaceSelector", "ip_block": "ipBlock"}):
@@ -55,6 +68,9 @@ class NetworkPolicyList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[NetworkPolicy, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[NetworkPolicy, ...] | list[NetworkPolicy] = ...) -> None: ...
+
 
 class IngressSpec(ApiStruct, frozen=True, kw_only=True, rename={"ingress_class_name": "ingressClassName", "default_backend": "defaultBackend"}):
     ingress_class_name: str | None = None
@@ -62,9 +78,15 @@ class IngressSpec(ApiStruct, frozen=True, kw_only=True, rename={"ingress_class_n
     tls: tuple[IngressTLS, ...] = ()
     rules: tuple[IngressRule, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, ingress_class_name: str | None = ..., default_backend: IngressBackend | None = ..., tls: tuple[IngressTLS, ...] | list[IngressTLS] = ..., rules: tuple[IngressRule, ...] | list[IngressRule] = ...) -> None: ...
+
 
 class IngressLoadBalancerStatus(ApiStruct, frozen=True, kw_only=True):
     ingress: tuple[IngressLoadBalancerIngress, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ingress: tuple[IngressLoadBalancerIngress, ...] | list[IngressLoadBalancerIngress] = ...) -> None: ...
 
 
 class IngressStatus(ApiStruct, frozen=True, kw_only=True, rename={"load_balancer": "loadBalancer"}):
@@ -85,16 +107,25 @@ class IngressList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Ingress, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Ingress, ...] | list[Ingress] = ...) -> None: ...
+
 
 class IngressTLS(ApiStruct, frozen=True, kw_only=True, rename={"secret_name": "secretName"}):
     hosts: tuple[str, ...] = ()
     secret_name: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, hosts: tuple[str, ...] | list[str] = ..., secret_name: str = ...) -> None: ...
 
 
 class IngressLoadBalancerIngress(ApiStruct, frozen=True, kw_only=True):
     ip: str = ""
     hostname: str = ""
     ports: tuple[IngressPortStatus, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, ip: str = ..., hostname: str = ..., ports: tuple[IngressPortStatus, ...] | list[IngressPortStatus] = ...) -> None: ...
 
 
 class IngressPortStatus(ApiStruct, frozen=True, kw_only=True):
@@ -114,6 +145,9 @@ class IngressRuleValue(ApiStruct, frozen=True, kw_only=True):
 
 class HTTPIngressRuleValue(ApiStruct, frozen=True, kw_only=True):
     paths: tuple[HTTPIngressPath, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, paths: tuple[HTTPIngressPath, ...] | list[HTTPIngressPath] = ...) -> None: ...
 
 
 class IngressBackend(ApiStruct, frozen=True, kw_only=True):
@@ -163,6 +197,9 @@ class IngressClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versio
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[IngressClass, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[IngressClass, ...] | list[IngressClass] = ...) -> None: ...
+
 
 class IPAddressSpec(ApiStruct, frozen=True, kw_only=True, rename={"parent_ref": "parentRef"}):
     parent_ref: ParentReference | None = None
@@ -188,13 +225,22 @@ class IPAddressList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[IPAddress, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[IPAddress, ...] | list[IPAddress] = ...) -> None: ...
+
 
 class ServiceCIDRSpec(ApiStruct, frozen=True, kw_only=True):
     cidrs: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, cidrs: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class ServiceCIDRStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[meta_v1.Condition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
 
 
 class ServiceCIDR(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -210,6 +256,9 @@ class ServiceCIDRList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("networking.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ServiceCIDR, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ServiceCIDR, ...] | list[ServiceCIDR] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

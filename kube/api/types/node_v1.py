@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, always, shared
@@ -23,6 +24,9 @@ class RuntimeClass(ApiStruct, frozen=True, kw_only=True, rename={"api_version": 
 class Overhead(ApiStruct, frozen=True, kw_only=True, rename={"pod_fixed": "podFixed"}):
     pod_fixed: Mapping[str, Quantity] = EMPTY_MAP
 
+    if TYPE_CHECKING:
+        def __init__(self, *, pod_fixed: Mapping[str, str] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.pod_fixed and self.pod_fixed is not EMPTY_MAP:
             force_setattr(self, "pod_fixed", EMPTY_MAP)
@@ -31,6 +35,9 @@ class Overhead(ApiStruct, frozen=True, kw_only=True, rename={"pod_fixed": "podFi
 class Scheduling(ApiStruct, frozen=True, kw_only=True, rename={"node_selector": "nodeSelector"}):
     node_selector: Mapping[str, str] = EMPTY_MAP
     tolerations: tuple[core_v1.Toleration, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, node_selector: Mapping[str, str] = ..., tolerations: tuple[core_v1.Toleration, ...] | list[core_v1.Toleration] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.node_selector and self.node_selector is not EMPTY_MAP:
@@ -42,6 +49,9 @@ class RuntimeClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versio
     api_version: str = always("node.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[RuntimeClass, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[RuntimeClass, ...] | list[RuntimeClass] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

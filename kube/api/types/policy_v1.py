@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
@@ -26,6 +27,9 @@ class PodDisruptionBudgetStatus(ApiStruct, frozen=True, kw_only=True, rename={"o
     expected_pods: Int32 = always(0)
     conditions: tuple[meta_v1.Condition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, observed_generation: Int64 = ..., disrupted_pods: Mapping[str, str | None] = ..., disruptions_allowed: Int32 = ..., current_healthy: Int32 = ..., desired_healthy: Int32 = ..., expected_pods: Int32 = ..., conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.disrupted_pods and self.disrupted_pods is not EMPTY_MAP:
             force_setattr(self, "disrupted_pods", EMPTY_MAP)
@@ -44,6 +48,9 @@ class PodDisruptionBudgetList(ApiStruct, frozen=True, kw_only=True, rename={"api
     api_version: str = always("policy/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodDisruptionBudget, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodDisruptionBudget, ...] | list[PodDisruptionBudget] = ...) -> None: ...
 
 
 class Eviction(ApiStruct, frozen=True, kw_only=True, rename={"delete_options": "deleteOptions", "api_version": "apiVersion"}):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -13,6 +14,9 @@ class PolicyRule(ApiStruct, frozen=True, kw_only=True, rename={"api_groups": "ap
     resources: tuple[str, ...] = ()
     resource_names: tuple[str, ...] = ()
     non_resource_urls: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, verbs: tuple[str, ...] | list[str] = ..., api_groups: tuple[str, ...] | list[str] = ..., resources: tuple[str, ...] | list[str] = ..., resource_names: tuple[str, ...] | list[str] = ..., non_resource_urls: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class Subject(ApiStruct, frozen=True, kw_only=True, rename={"api_group": "apiGroup"}):
@@ -34,6 +38,9 @@ class Role(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVers
     metadata: meta_v1.ObjectMeta = shared(meta_v1.ObjectMeta)
     rules: tuple[PolicyRule, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., rules: tuple[PolicyRule, ...] | list[PolicyRule] = ...) -> None: ...
+
 
 class RoleBinding(ApiStruct, frozen=True, kw_only=True, rename={"role_ref": "roleRef", "api_version": "apiVersion"}):
     kind: str = always("RoleBinding")
@@ -42,6 +49,9 @@ class RoleBinding(ApiStruct, frozen=True, kw_only=True, rename={"role_ref": "rol
     subjects: tuple[Subject, ...] = ()
     role_ref: RoleRef = shared(RoleRef)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., subjects: tuple[Subject, ...] | list[Subject] = ..., role_ref: RoleRef = ...) -> None: ...
+
 
 class RoleBindingList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("RoleBindingList")
@@ -49,12 +59,18 @@ class RoleBindingList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[RoleBinding, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[RoleBinding, ...] | list[RoleBinding] = ...) -> None: ...
+
 
 class RoleList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("RoleList")
     api_version: str = always("rbac.authorization.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Role, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Role, ...] | list[Role] = ...) -> None: ...
 
 
 class ClusterRole(ApiStruct, frozen=True, kw_only=True, rename={"aggregation_rule": "aggregationRule", "api_version": "apiVersion"}):
@@ -64,9 +80,15 @@ class ClusterRole(ApiStruct, frozen=True, kw_only=True, rename={"aggregation_rul
     rules: tuple[PolicyRule, ...] = always(())
     aggregation_rule: AggregationRule | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., rules: tuple[PolicyRule, ...] | list[PolicyRule] = ..., aggregation_rule: AggregationRule | None = ...) -> None: ...
+
 
 class AggregationRule(ApiStruct, frozen=True, kw_only=True, rename={"cluster_role_selectors": "clusterRoleSelectors"}):
     cluster_role_selectors: tuple[meta_v1.LabelSelector, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, cluster_role_selectors: tuple[meta_v1.LabelSelector, ...] | list[meta_v1.LabelSelector] = ...) -> None: ...
 
 
 class ClusterRoleBinding(ApiStruct, frozen=True, kw_only=True, rename={"role_ref": "roleRef", "api_version": "apiVersion"}):
@@ -76,6 +98,9 @@ class ClusterRoleBinding(ApiStruct, frozen=True, kw_only=True, rename={"role_ref
     subjects: tuple[Subject, ...] = ()
     role_ref: RoleRef = shared(RoleRef)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., subjects: tuple[Subject, ...] | list[Subject] = ..., role_ref: RoleRef = ...) -> None: ...
+
 
 class ClusterRoleBindingList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ClusterRoleBindingList")
@@ -83,12 +108,18 @@ class ClusterRoleBindingList(ApiStruct, frozen=True, kw_only=True, rename={"api_
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ClusterRoleBinding, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ClusterRoleBinding, ...] | list[ClusterRoleBinding] = ...) -> None: ...
+
 
 class ClusterRoleList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ClusterRoleList")
     api_version: str = always("rbac.authorization.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ClusterRole, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ClusterRole, ...] | list[ClusterRole] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

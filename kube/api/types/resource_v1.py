@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec import Raw
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
@@ -30,6 +31,9 @@ class ResourceSliceSpec(ApiStruct, frozen=True, kw_only=True, rename={"node_name
     shared_counters: tuple[CounterSet, ...] = ()
     partition_type_attribute: str | None = None
     skip_node_operations: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, driver: str = ..., pool: ResourcePool = ..., node_name: str | None = ..., node_selector: core_v1.NodeSelector | None = ..., all_nodes: bool | None = ..., devices: tuple[Device, ...] | list[Device] = ..., per_device_node_selection: bool | None = ..., shared_counters: tuple[CounterSet, ...] | list[CounterSet] = ..., partition_type_attribute: str | None = ..., skip_node_operations: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class ResourceSlice(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -63,6 +67,9 @@ class Device(ApiStruct, frozen=True, kw_only=True, rename={"consumes_counters": 
     allow_multiple_allocations: bool | None = None
     node_allocatable_resources: Mapping[str, NodeAllocatableResource] = EMPTY_MAP
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., attributes: Mapping[str, DeviceAttribute] = ..., capacity: Mapping[str, DeviceCapacity] = ..., consumes_counters: tuple[DeviceCounterConsumption, ...] | list[DeviceCounterConsumption] = ..., node_name: str | None = ..., node_selector: core_v1.NodeSelector | None = ..., all_nodes: bool | None = ..., taints: tuple[DeviceTaint, ...] | list[DeviceTaint] = ..., binds_to_node: bool | None = ..., binding_conditions: tuple[str, ...] | list[str] = ..., binding_failure_conditions: tuple[str, ...] | list[str] = ..., allow_multiple_allocations: bool | None = ..., node_allocatable_resources: Mapping[str, NodeAllocatableResource] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.attributes and self.attributes is not EMPTY_MAP:
             force_setattr(self, "attributes", EMPTY_MAP)
@@ -82,16 +89,25 @@ class NodeAllocatableMapping(ApiStruct, frozen=True, kw_only=True, rename={"capa
     capacity_multiplier: Quantity | None = None
     device_multiplier: Quantity | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, capacity_key: str | None = ..., capacity_multiplier: str | None = ..., device_multiplier: str | None = ...) -> None: ...
+
 
 class NodeAllocatableOverhead(ApiStruct, frozen=True, kw_only=True, rename={"per_pod": "perPod", "per_container": "perContainer"}):
     per_pod: Quantity | None = None
     per_container: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, per_pod: str | None = ..., per_container: str | None = ...) -> None: ...
 
 
 class DeviceCounterConsumption(ApiStruct, frozen=True, kw_only=True, rename={"counter_set": "counterSet", "compatibility_groups": "compatibilityGroups"}):
     counter_set: str = always("")
     counters: Mapping[str, Counter] = EMPTY_MAP
     compatibility_groups: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, counter_set: str = ..., counters: Mapping[str, Counter] = ..., compatibility_groups: tuple[str, ...] | list[str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.counters and self.counters is not EMPTY_MAP:
@@ -102,9 +118,15 @@ class DeviceCapacity(ApiStruct, frozen=True, kw_only=True, rename={"request_poli
     value: Quantity = always(Quantity("0"))
     request_policy: CapacityRequestPolicy | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, value: str = ..., request_policy: CapacityRequestPolicy | None = ...) -> None: ...
+
 
 class Counter(ApiStruct, frozen=True, kw_only=True):
     value: Quantity = always(Quantity("0"))
+
+    if TYPE_CHECKING:
+        def __init__(self, *, value: str = ...) -> None: ...
 
 
 class CapacityRequestPolicy(ApiStruct, frozen=True, kw_only=True, rename={"valid_values": "validValues", "valid_range": "validRange"}):
@@ -112,11 +134,17 @@ class CapacityRequestPolicy(ApiStruct, frozen=True, kw_only=True, rename={"valid
     valid_values: tuple[Quantity, ...] = ()
     valid_range: CapacityRequestPolicyRange | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, default: str | None = ..., valid_values: tuple[str, ...] | list[str] = ..., valid_range: CapacityRequestPolicyRange | None = ...) -> None: ...
+
 
 class CapacityRequestPolicyRange(ApiStruct, frozen=True, kw_only=True):
     min: Quantity | None = None
     max: Quantity | None = None
     step: Quantity | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, min: str | None = ..., max: str | None = ..., step: str | None = ...) -> None: ...
 
 
 class DeviceAttribute(ApiStruct, frozen=True, kw_only=True, rename={"bool_": "bool"}):
@@ -129,12 +157,18 @@ class DeviceAttribute(ApiStruct, frozen=True, kw_only=True, rename={"bool_": "bo
     strings: tuple[str, ...] = ()
     versions: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, int: Int64 | None = ..., bool_: bool | None = ..., string: str | None = ..., version: str | None = ..., ints: tuple[Int64, ...] | list[Int64] = ..., bools: tuple[bool, ...] | list[bool] = ..., strings: tuple[str, ...] | list[str] = ..., versions: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class DeviceTaint(ApiStruct, frozen=True, kw_only=True, rename={"time_added": "timeAdded"}):
     key: str = always("")
     value: str = ""
     effect: str = always("")
     time_added: Time | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., value: str = ..., effect: str = ..., time_added: str | None = ...) -> None: ...
 
 
 class DeviceTaintRuleSpec(ApiStruct, frozen=True, kw_only=True, rename={"device_selector": "deviceSelector"}):
@@ -144,6 +178,9 @@ class DeviceTaintRuleSpec(ApiStruct, frozen=True, kw_only=True, rename={"device_
 
 class DeviceTaintRuleStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[meta_v1.Condition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
 
 
 class DeviceTaintRule(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -166,6 +203,9 @@ class DeviceTaintRuleList(ApiStruct, frozen=True, kw_only=True, rename={"api_ver
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[DeviceTaintRule, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[DeviceTaintRule, ...] | list[DeviceTaintRule] = ...) -> None: ...
+
 
 class ResourceSliceList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ResourceSliceList")
@@ -173,11 +213,17 @@ class ResourceSliceList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ResourceSlice, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ResourceSlice, ...] | list[ResourceSlice] = ...) -> None: ...
+
 
 class DeviceClaim(ApiStruct, frozen=True, kw_only=True):
     requests: tuple[DeviceRequest, ...] = always(())
     constraints: tuple[DeviceConstraint, ...] = ()
     config: tuple[DeviceClaimConfiguration, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, requests: tuple[DeviceRequest, ...] | list[DeviceRequest] = ..., constraints: tuple[DeviceConstraint, ...] | list[DeviceConstraint] = ..., config: tuple[DeviceClaimConfiguration, ...] | list[DeviceClaimConfiguration] = ...) -> None: ...
 
 
 class ResourceClaimSpec(ApiStruct, frozen=True, kw_only=True):
@@ -188,6 +234,9 @@ class ResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"reserve
     allocation: AllocationResult | None = None
     reserved_for: tuple[ResourceClaimConsumerReference, ...] = ()
     devices: tuple[AllocatedDeviceStatus, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, allocation: AllocationResult | None = ..., reserved_for: tuple[ResourceClaimConsumerReference, ...] | list[ResourceClaimConsumerReference] = ..., devices: tuple[AllocatedDeviceStatus, ...] | list[AllocatedDeviceStatus] = ...) -> None: ...
 
 
 class ResourceClaim(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -203,6 +252,9 @@ class DeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"first_availab
     exactly: ExactDeviceRequest | None = None
     first_available: tuple[DeviceSubRequest, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., exactly: ExactDeviceRequest | None = ..., first_available: tuple[DeviceSubRequest, ...] | list[DeviceSubRequest] = ...) -> None: ...
+
 
 class ExactDeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode", "admin_access": "adminAccess", "derived_attributes": "derivedAttributes"}):
     device_class_name: str = always("")
@@ -213,6 +265,9 @@ class ExactDeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_c
     tolerations: tuple[DeviceToleration, ...] = ()
     capacity: CapacityRequirements | None = None
     derived_attributes: tuple[DeviceDerivedAttribute, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, device_class_name: str = ..., selectors: tuple[DeviceSelector, ...] | list[DeviceSelector] = ..., allocation_mode: str = ..., count: Int64 = ..., admin_access: bool | None = ..., tolerations: tuple[DeviceToleration, ...] | list[DeviceToleration] = ..., capacity: CapacityRequirements | None = ..., derived_attributes: tuple[DeviceDerivedAttribute, ...] | list[DeviceDerivedAttribute] = ...) -> None: ...
 
 
 class DeviceSubRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode", "derived_attributes": "derivedAttributes"}):
@@ -225,6 +280,9 @@ class DeviceSubRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_cla
     capacity: CapacityRequirements | None = None
     derived_attributes: tuple[DeviceDerivedAttribute, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., device_class_name: str = ..., selectors: tuple[DeviceSelector, ...] | list[DeviceSelector] = ..., allocation_mode: str = ..., count: Int64 = ..., tolerations: tuple[DeviceToleration, ...] | list[DeviceToleration] = ..., capacity: CapacityRequirements | None = ..., derived_attributes: tuple[DeviceDerivedAttribute, ...] | list[DeviceDerivedAttribute] = ...) -> None: ...
+
 
 class DeviceDerivedAttribute(ApiStruct, frozen=True, kw_only=True):
     name: str = always("")
@@ -233,6 +291,9 @@ class DeviceDerivedAttribute(ApiStruct, frozen=True, kw_only=True):
 
 class CapacityRequirements(ApiStruct, frozen=True, kw_only=True):
     requests: Mapping[str, Quantity] = EMPTY_MAP
+
+    if TYPE_CHECKING:
+        def __init__(self, *, requests: Mapping[str, str] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.requests and self.requests is not EMPTY_MAP:
@@ -252,10 +313,16 @@ class DeviceConstraint(ApiStruct, frozen=True, kw_only=True, rename={"match_attr
     match_attribute: str | None = None
     distinct_attribute: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, requests: tuple[str, ...] | list[str] = ..., match_attribute: str | None = ..., distinct_attribute: str | None = ...) -> None: ...
+
 
 class DeviceClaimConfiguration(ApiStruct, frozen=True, kw_only=True):
     requests: tuple[str, ...] = ()
     opaque: OpaqueDeviceConfiguration | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, requests: tuple[str, ...] | list[str] = ..., opaque: OpaqueDeviceConfiguration | None = ...) -> None: ...
 
 
 class DeviceConfiguration(ApiStruct, frozen=True, kw_only=True):
@@ -286,11 +353,17 @@ class DeviceAllocationResult(ApiStruct, frozen=True, kw_only=True):
     results: tuple[DeviceRequestAllocationResult, ...] = ()
     config: tuple[DeviceAllocationConfiguration, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, results: tuple[DeviceRequestAllocationResult, ...] | list[DeviceRequestAllocationResult] = ..., config: tuple[DeviceAllocationConfiguration, ...] | list[DeviceAllocationConfiguration] = ...) -> None: ...
+
 
 class AllocationResult(ApiStruct, frozen=True, kw_only=True, rename={"node_selector": "nodeSelector", "allocation_timestamp": "allocationTimestamp"}):
     devices: DeviceAllocationResult = shared(DeviceAllocationResult)
     node_selector: core_v1.NodeSelector | None = None
     allocation_timestamp: Time | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, devices: DeviceAllocationResult = ..., node_selector: core_v1.NodeSelector | None = ..., allocation_timestamp: str | None = ...) -> None: ...
 
 
 class DeviceRequestAllocationResult(ApiStruct, frozen=True, kw_only=True, rename={"admin_access": "adminAccess", "binding_conditions": "bindingConditions", "binding_failure_conditions": "bindingFailureConditions", "share_id": "shareID", "consumed_capacity": "consumedCapacity", "skip_node_operations": "skipNodeOperations"}):
@@ -306,6 +379,9 @@ class DeviceRequestAllocationResult(ApiStruct, frozen=True, kw_only=True, rename
     consumed_capacity: Mapping[str, Quantity] = EMPTY_MAP
     skip_node_operations: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, request: str = ..., driver: str = ..., pool: str = ..., device: str = ..., admin_access: bool | None = ..., tolerations: tuple[DeviceToleration, ...] | list[DeviceToleration] = ..., binding_conditions: tuple[str, ...] | list[str] = ..., binding_failure_conditions: tuple[str, ...] | list[str] = ..., share_id: str | None = ..., consumed_capacity: Mapping[str, str] = ..., skip_node_operations: tuple[str, ...] | list[str] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.consumed_capacity and self.consumed_capacity is not EMPTY_MAP:
             force_setattr(self, "consumed_capacity", EMPTY_MAP)
@@ -316,6 +392,9 @@ class DeviceAllocationConfiguration(ApiStruct, frozen=True, kw_only=True):
     requests: tuple[str, ...] = ()
     opaque: OpaqueDeviceConfiguration | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, source: str = ..., requests: tuple[str, ...] | list[str] = ..., opaque: OpaqueDeviceConfiguration | None = ...) -> None: ...
+
 
 class ResourceClaimList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("ResourceClaimList")
@@ -323,11 +402,17 @@ class ResourceClaimList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ResourceClaim, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ResourceClaim, ...] | list[ResourceClaim] = ...) -> None: ...
+
 
 class DeviceClassSpec(ApiStruct, frozen=True, kw_only=True, rename={"extended_resource_name": "extendedResourceName"}):
     selectors: tuple[DeviceSelector, ...] = ()
     config: tuple[DeviceClassConfiguration, ...] = ()
     extended_resource_name: str | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, selectors: tuple[DeviceSelector, ...] | list[DeviceSelector] = ..., config: tuple[DeviceClassConfiguration, ...] | list[DeviceClassConfiguration] = ..., extended_resource_name: str | None = ...) -> None: ...
 
 
 class DeviceClass(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -346,6 +431,9 @@ class DeviceClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     api_version: str = always("resource.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[DeviceClass, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[DeviceClass, ...] | list[DeviceClass] = ...) -> None: ...
 
 
 class ResourceClaimTemplateSpec(ApiStruct, frozen=True, kw_only=True):
@@ -366,6 +454,9 @@ class ResourceClaimTemplateList(ApiStruct, frozen=True, kw_only=True, rename={"a
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[ResourceClaimTemplate, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[ResourceClaimTemplate, ...] | list[ResourceClaimTemplate] = ...) -> None: ...
+
 
 class AllocatedDeviceStatus(ApiStruct, frozen=True, kw_only=True, rename={"share_id": "shareID", "network_data": "networkData"}):
     driver: str = always("")
@@ -376,6 +467,9 @@ class AllocatedDeviceStatus(ApiStruct, frozen=True, kw_only=True, rename={"share
     data: Raw = NO_RAW
     network_data: NetworkDeviceData | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, driver: str = ..., pool: str = ..., device: str = ..., share_id: str | None = ..., conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ..., data: Raw = ..., network_data: NetworkDeviceData | None = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if self.data == NULL_RAW:
             force_setattr(self, "data", NO_RAW)
@@ -385,6 +479,9 @@ class NetworkDeviceData(ApiStruct, frozen=True, kw_only=True, rename={"interface
     interface_name: str = ""
     ips: tuple[str, ...] = ()
     hardware_address: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, interface_name: str = ..., ips: tuple[str, ...] | list[str] = ..., hardware_address: str = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

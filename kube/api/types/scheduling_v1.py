@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -22,6 +23,9 @@ class PriorityClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     api_version: str = always("scheduling.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PriorityClass, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PriorityClass, ...] | list[PriorityClass] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

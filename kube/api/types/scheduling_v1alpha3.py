@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -11,6 +12,9 @@ class WorkloadSpec(ApiStruct, frozen=True, kw_only=True, rename={"controller_ref
     controller_ref: TypedLocalObjectReference | None = None
     pod_group_templates: tuple[PodGroupTemplate, ...] = always(())
     composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, controller_ref: TypedLocalObjectReference | None = ..., pod_group_templates: tuple[PodGroupTemplate, ...] | list[PodGroupTemplate] = ..., composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] | list[CompositePodGroupTemplate] = ...) -> None: ...
 
 
 class Workload(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -25,6 +29,9 @@ class WorkloadList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": 
     api_version: str = always("scheduling.k8s.io/v1alpha3")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Workload, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Workload, ...] | list[Workload] = ...) -> None: ...
 
 
 class TypedLocalObjectReference(ApiStruct, frozen=True, kw_only=True, rename={"api_group": "apiGroup"}):
@@ -48,6 +55,9 @@ class PodGroupTemplate(ApiStruct, frozen=True, kw_only=True, rename={"scheduling
     priority: Int32 | None = None
     preemption_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., scheduling_policy: PodGroupSchedulingPolicy = ..., scheduling_constraints: PodGroupSchedulingConstraints | None = ..., resource_claims: tuple[PodGroupResourceClaim, ...] | list[PodGroupResourceClaim] = ..., disruption_mode: DisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ...) -> None: ...
+
 
 class CompositePodGroupSchedulingPolicy(ApiStruct, frozen=True, kw_only=True):
     basic: CompositeBasicSchedulingPolicy | None = None
@@ -64,6 +74,9 @@ class CompositePodGroupTemplate(ApiStruct, frozen=True, kw_only=True, rename={"s
     preemption_policy: str | None = None
     pod_group_templates: tuple[PodGroupTemplate, ...] = ()
     composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., scheduling_policy: CompositePodGroupSchedulingPolicy = ..., scheduling_constraints: CompositePodGroupSchedulingConstraints | None = ..., disruption_mode: CompositeDisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ..., pod_group_templates: tuple[PodGroupTemplate, ...] | list[PodGroupTemplate] = ..., composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] | list[CompositePodGroupTemplate] = ...) -> None: ...
 
 
 class GangSchedulingPolicy(ApiStruct, frozen=True, kw_only=True, rename={"min_count": "minCount"}):
@@ -92,10 +105,16 @@ class PodGroupSpec(ApiStruct, frozen=True, kw_only=True, rename={"parent_composi
     priority: Int32 | None = None
     preemption_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, parent_composite_pod_group_name: str | None = ..., workload_ref: WorkloadReference | None = ..., scheduling_policy: PodGroupSchedulingPolicy = ..., scheduling_constraints: PodGroupSchedulingConstraints | None = ..., resource_claims: tuple[PodGroupResourceClaim, ...] | list[PodGroupResourceClaim] = ..., disruption_mode: DisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ...) -> None: ...
+
 
 class PodGroupStatus(ApiStruct, frozen=True, kw_only=True, rename={"resource_claim_statuses": "resourceClaimStatuses"}):
     conditions: tuple[meta_v1.Condition, ...] = ()
     resource_claim_statuses: tuple[PodGroupResourceClaimStatus, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ..., resource_claim_statuses: tuple[PodGroupResourceClaimStatus, ...] | list[PodGroupResourceClaimStatus] = ...) -> None: ...
 
 
 class PodGroup(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -112,6 +131,9 @@ class PodGroupList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": 
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodGroup, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodGroup, ...] | list[PodGroup] = ...) -> None: ...
+
 
 class PodGroupResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"resource_claim_name": "resourceClaimName"}):
     name: str = always("")
@@ -125,6 +147,9 @@ class WorkloadReference(ApiStruct, frozen=True, kw_only=True, rename={"workload_
 
 class PodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
 
 
 class TopologyConstraint(ApiStruct, frozen=True, kw_only=True):
@@ -142,6 +167,9 @@ class WorkloadPodGroupGangSchedulingPolicy(ApiStruct, frozen=True, kw_only=True,
 
 class WorkloadPodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
 
 
 class WorkloadPodGroupResourceClaim(ApiStruct, frozen=True, kw_only=True, rename={"resource_claim_name": "resourceClaimName", "resource_claim_template_name": "resourceClaimTemplateName"}):
@@ -167,6 +195,9 @@ class WorkloadCompositePodGroupGangSchedulingPolicy(ApiStruct, frozen=True, kw_o
 class WorkloadCompositePodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
+
 
 class WorkloadCompositePodGroupDisruptionMode(ApiStruct, frozen=True, kw_only=True):
     single: WorkloadCompositePodGroupSingleDisruptionMode | None = None
@@ -187,6 +218,9 @@ class CompositePodGroupSpec(ApiStruct, frozen=True, kw_only=True, rename={"paren
 class CompositePodGroupStatus(ApiStruct, frozen=True, kw_only=True):
     conditions: tuple[meta_v1.Condition, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ...) -> None: ...
+
 
 class CompositePodGroup(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("CompositePodGroup")
@@ -202,6 +236,9 @@ class CompositePodGroupList(ApiStruct, frozen=True, kw_only=True, rename={"api_v
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CompositePodGroup, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CompositePodGroup, ...] | list[CompositePodGroup] = ...) -> None: ...
+
 
 class CompositeGangSchedulingPolicy(ApiStruct, frozen=True, kw_only=True, rename={"min_group_count": "minGroupCount"}):
     min_group_count: Int32 = always(0)
@@ -214,6 +251,9 @@ class CompositeDisruptionMode(ApiStruct, frozen=True, kw_only=True):
 
 class CompositePodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
 
 
 class BasicSchedulingPolicy(ApiStruct, frozen=True, kw_only=True):

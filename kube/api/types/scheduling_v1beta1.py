@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -23,11 +24,17 @@ class PriorityClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versi
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PriorityClass, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PriorityClass, ...] | list[PriorityClass] = ...) -> None: ...
+
 
 class WorkloadSpec(ApiStruct, frozen=True, kw_only=True, rename={"controller_ref": "controllerRef", "pod_group_templates": "podGroupTemplates", "composite_pod_group_templates": "compositePodGroupTemplates"}):
     controller_ref: TypedLocalObjectReference | None = None
     pod_group_templates: tuple[PodGroupTemplate, ...] = always(())
     composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, controller_ref: TypedLocalObjectReference | None = ..., pod_group_templates: tuple[PodGroupTemplate, ...] | list[PodGroupTemplate] = ..., composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] | list[CompositePodGroupTemplate] = ...) -> None: ...
 
 
 class Workload(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -42,6 +49,9 @@ class WorkloadList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": 
     api_version: str = always("scheduling.k8s.io/v1beta1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[Workload, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[Workload, ...] | list[Workload] = ...) -> None: ...
 
 
 class TypedLocalObjectReference(ApiStruct, frozen=True, kw_only=True, rename={"api_group": "apiGroup"}):
@@ -65,6 +75,9 @@ class PodGroupTemplate(ApiStruct, frozen=True, kw_only=True, rename={"scheduling
     priority: Int32 | None = None
     preemption_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., scheduling_policy: PodGroupSchedulingPolicy = ..., scheduling_constraints: PodGroupSchedulingConstraints | None = ..., resource_claims: tuple[PodGroupResourceClaim, ...] | list[PodGroupResourceClaim] = ..., disruption_mode: DisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ...) -> None: ...
+
 
 class CompositePodGroupSchedulingPolicy(ApiStruct, frozen=True, kw_only=True):
     basic: CompositeBasicSchedulingPolicy | None = None
@@ -81,6 +94,9 @@ class CompositePodGroupTemplate(ApiStruct, frozen=True, kw_only=True, rename={"s
     preemption_policy: str | None = None
     pod_group_templates: tuple[PodGroupTemplate, ...] = ()
     composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., scheduling_policy: CompositePodGroupSchedulingPolicy = ..., scheduling_constraints: CompositePodGroupSchedulingConstraints | None = ..., disruption_mode: CompositeDisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ..., pod_group_templates: tuple[PodGroupTemplate, ...] | list[PodGroupTemplate] = ..., composite_pod_group_templates: tuple[CompositePodGroupTemplate, ...] | list[CompositePodGroupTemplate] = ...) -> None: ...
 
 
 class GangSchedulingPolicy(ApiStruct, frozen=True, kw_only=True, rename={"min_count": "minCount"}):
@@ -109,10 +125,16 @@ class PodGroupSpec(ApiStruct, frozen=True, kw_only=True, rename={"parent_composi
     priority: Int32 | None = None
     preemption_policy: str | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, parent_composite_pod_group_name: str | None = ..., workload_ref: WorkloadReference | None = ..., scheduling_policy: PodGroupSchedulingPolicy = ..., scheduling_constraints: PodGroupSchedulingConstraints | None = ..., resource_claims: tuple[PodGroupResourceClaim, ...] | list[PodGroupResourceClaim] = ..., disruption_mode: DisruptionMode | None = ..., priority_class_name: str = ..., priority: Int32 | None = ..., preemption_policy: str | None = ...) -> None: ...
+
 
 class PodGroupStatus(ApiStruct, frozen=True, kw_only=True, rename={"resource_claim_statuses": "resourceClaimStatuses"}):
     conditions: tuple[meta_v1.Condition, ...] = ()
     resource_claim_statuses: tuple[PodGroupResourceClaimStatus, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ..., resource_claim_statuses: tuple[PodGroupResourceClaimStatus, ...] | list[PodGroupResourceClaimStatus] = ...) -> None: ...
 
 
 class PodGroup(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -129,6 +151,9 @@ class PodGroupList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": 
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[PodGroup, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[PodGroup, ...] | list[PodGroup] = ...) -> None: ...
+
 
 class PodGroupResourceClaimStatus(ApiStruct, frozen=True, kw_only=True, rename={"resource_claim_name": "resourceClaimName"}):
     name: str = always("")
@@ -142,6 +167,9 @@ class WorkloadReference(ApiStruct, frozen=True, kw_only=True, rename={"workload_
 
 class PodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
 
 
 class TopologyConstraint(ApiStruct, frozen=True, kw_only=True):
@@ -159,6 +187,9 @@ class CompositeDisruptionMode(ApiStruct, frozen=True, kw_only=True):
 
 class CompositePodGroupSchedulingConstraints(ApiStruct, frozen=True, kw_only=True):
     topology: tuple[TopologyConstraint, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, topology: tuple[TopologyConstraint, ...] | list[TopologyConstraint] = ...) -> None: ...
 
 
 class BasicSchedulingPolicy(ApiStruct, frozen=True, kw_only=True):

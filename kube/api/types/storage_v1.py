@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, always, shared
@@ -24,6 +25,9 @@ class StorageClass(ApiStruct, frozen=True, kw_only=True, rename={"reclaim_policy
     volume_binding_mode: str | None = None
     allowed_topologies: tuple[core_v1.TopologySelectorTerm, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., provisioner: str = ..., parameters: Mapping[str, str] = ..., reclaim_policy: str | None = ..., mount_options: tuple[str, ...] | list[str] = ..., allow_volume_expansion: bool | None = ..., volume_binding_mode: str | None = ..., allowed_topologies: tuple[core_v1.TopologySelectorTerm, ...] | list[core_v1.TopologySelectorTerm] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.parameters and self.parameters is not EMPTY_MAP:
             force_setattr(self, "parameters", EMPTY_MAP)
@@ -34,6 +38,9 @@ class StorageClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versio
     api_version: str = always("storage.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[StorageClass, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[StorageClass, ...] | list[StorageClass] = ...) -> None: ...
 
 
 class VolumeAttachmentSource(ApiStruct, frozen=True, kw_only=True, rename={"persistent_volume_name": "persistentVolumeName", "inline_volume_spec": "inlineVolumeSpec"}):
@@ -72,11 +79,17 @@ class VolumeAttachmentList(ApiStruct, frozen=True, kw_only=True, rename={"api_ve
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[VolumeAttachment, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[VolumeAttachment, ...] | list[VolumeAttachment] = ...) -> None: ...
+
 
 class VolumeError(ApiStruct, frozen=True, kw_only=True, rename={"error_code": "errorCode"}):
     time: Time | None = always(None)
     message: str = ""
     error_code: Int32 | None = None
+
+    if TYPE_CHECKING:
+        def __init__(self, *, time: str | None = ..., message: str = ..., error_code: Int32 | None = ...) -> None: ...
 
 
 class CSIDriverSpec(ApiStruct, frozen=True, kw_only=True, rename={"attach_required": "attachRequired", "pod_info_on_mount": "podInfoOnMount", "volume_lifecycle_modes": "volumeLifecycleModes", "storage_capacity": "storageCapacity", "fs_group_policy": "fsGroupPolicy", "token_requests": "tokenRequests", "requires_republish": "requiresRepublish", "se_linux_mount": "seLinuxMount", "node_allocatable_update_period_seconds": "nodeAllocatableUpdatePeriodSeconds", "service_account_token_in_secrets": "serviceAccountTokenInSecrets", "prevent_pod_scheduling_if_missing": "preventPodSchedulingIfMissing"}):
@@ -92,6 +105,9 @@ class CSIDriverSpec(ApiStruct, frozen=True, kw_only=True, rename={"attach_requir
     service_account_token_in_secrets: bool | None = None
     prevent_pod_scheduling_if_missing: bool | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, attach_required: bool | None = ..., pod_info_on_mount: bool | None = ..., volume_lifecycle_modes: tuple[str, ...] | list[str] = ..., storage_capacity: bool | None = ..., fs_group_policy: str | None = ..., token_requests: tuple[TokenRequest, ...] | list[TokenRequest] = ..., requires_republish: bool | None = ..., se_linux_mount: bool | None = ..., node_allocatable_update_period_seconds: Int64 | None = ..., service_account_token_in_secrets: bool | None = ..., prevent_pod_scheduling_if_missing: bool | None = ...) -> None: ...
+
 
 class CSIDriver(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("CSIDriver")
@@ -106,6 +122,9 @@ class CSIDriverList(ApiStruct, frozen=True, kw_only=True, rename={"api_version":
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CSIDriver, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CSIDriver, ...] | list[CSIDriver] = ...) -> None: ...
+
 
 class TokenRequest(ApiStruct, frozen=True, kw_only=True, rename={"expiration_seconds": "expirationSeconds"}):
     audience: str = always("")
@@ -115,9 +134,15 @@ class TokenRequest(ApiStruct, frozen=True, kw_only=True, rename={"expiration_sec
 class CSINodeSpec(ApiStruct, frozen=True, kw_only=True):
     drivers: tuple[CSINodeDriver, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, drivers: tuple[CSINodeDriver, ...] | list[CSINodeDriver] = ...) -> None: ...
+
 
 class CSINodeStatus(ApiStruct, frozen=True, kw_only=True, rename={"storage_health": "storageHealth"}):
     storage_health: tuple[StorageHealth, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, storage_health: tuple[StorageHealth, ...] | list[StorageHealth] = ...) -> None: ...
 
 
 class CSINode(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -134,6 +159,9 @@ class CSINodeDriver(ApiStruct, frozen=True, kw_only=True, rename={"node_id": "no
     topology_keys: tuple[str, ...] = always(())
     allocatable: VolumeNodeResources | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., node_id: str = ..., topology_keys: tuple[str, ...] | list[str] = ..., allocatable: VolumeNodeResources | None = ...) -> None: ...
+
 
 class VolumeNodeResources(ApiStruct, frozen=True, kw_only=True):
     count: Int32 | None = None
@@ -147,10 +175,16 @@ class StorageHealthCondition(ApiStruct, frozen=True, kw_only=True, rename={"acce
     volume_mode: str | None = None
     last_transition_time: Time | None = always(None)
 
+    if TYPE_CHECKING:
+        def __init__(self, *, status: str = ..., reason: str = ..., message: str = ..., access_mode: str | None = ..., volume_mode: str | None = ..., last_transition_time: str | None = ...) -> None: ...
+
 
 class StorageHealth(ApiStruct, frozen=True, kw_only=True, rename={"health_conditions": "healthConditions"}):
     name: str = always("")
     health_conditions: tuple[StorageHealthCondition, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., health_conditions: tuple[StorageHealthCondition, ...] | list[StorageHealthCondition] = ...) -> None: ...
 
 
 class CSINodeList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -158,6 +192,9 @@ class CSINodeList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "
     api_version: str = always("storage.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CSINode, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CSINode, ...] | list[CSINode] = ...) -> None: ...
 
 
 class CSIStorageCapacity(ApiStruct, frozen=True, kw_only=True, rename={"node_topology": "nodeTopology", "storage_class_name": "storageClassName", "maximum_volume_size": "maximumVolumeSize", "api_version": "apiVersion"}):
@@ -169,12 +206,18 @@ class CSIStorageCapacity(ApiStruct, frozen=True, kw_only=True, rename={"node_top
     capacity: Quantity | None = None
     maximum_volume_size: Quantity | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ObjectMeta = ..., node_topology: meta_v1.LabelSelector | None = ..., storage_class_name: str = ..., capacity: str | None = ..., maximum_volume_size: str | None = ...) -> None: ...
+
 
 class CSIStorageCapacityList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("CSIStorageCapacityList")
     api_version: str = always("storage.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[CSIStorageCapacity, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[CSIStorageCapacity, ...] | list[CSIStorageCapacity] = ...) -> None: ...
 
 
 class VolumeAttributesClass(ApiStruct, frozen=True, kw_only=True, rename={"driver_name": "driverName", "api_version": "apiVersion"}):
@@ -194,6 +237,9 @@ class VolumeAttributesClassList(ApiStruct, frozen=True, kw_only=True, rename={"a
     api_version: str = always("storage.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[VolumeAttributesClass, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[VolumeAttributesClass, ...] | list[VolumeAttributesClass] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
@@ -14,6 +15,9 @@ class StorageVersionMigrationSpec(ApiStruct, frozen=True, kw_only=True):
 class StorageVersionMigrationStatus(ApiStruct, frozen=True, kw_only=True, rename={"resource_version": "resourceVersion"}):
     conditions: tuple[meta_v1.Condition, ...] = ()
     resource_version: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, conditions: tuple[meta_v1.Condition, ...] | list[meta_v1.Condition] = ..., resource_version: str = ...) -> None: ...
 
 
 class StorageVersionMigration(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
@@ -29,6 +33,9 @@ class StorageVersionMigrationList(ApiStruct, frozen=True, kw_only=True, rename={
     api_version: str = always("storagemigration.k8s.io/v1")
     metadata: meta_v1.ListMeta = shared(meta_v1.ListMeta)
     items: tuple[StorageVersionMigration, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[StorageVersionMigration, ...] | list[StorageVersionMigration] = ...) -> None: ...
 
 
 install_attribute_hints(globals().values())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from msgspec import Raw
 from msgspec.structs import force_setattr
 from kube.apimachinery.meta.hints import install_attribute_hints
@@ -72,6 +72,9 @@ class ObjectMeta(ApiStruct, frozen=True, kw_only=True, rename={"generate_name": 
     finalizers: tuple[str, ...] = ()
     managed_fields: tuple[ManagedFieldsEntry, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., generate_name: str = ..., namespace: str = ..., self_link: str = ..., uid: str = ..., resource_version: str = ..., generation: Int64 = ..., creation_timestamp: str | None = ..., deletion_timestamp: str | None = ..., deletion_grace_period_seconds: Int64 | None = ..., labels: Mapping[str, str] = ..., annotations: Mapping[str, str] = ..., owner_references: tuple[OwnerReference, ...] | list[OwnerReference] = ..., finalizers: tuple[str, ...] | list[str] = ..., managed_fields: tuple[ManagedFieldsEntry, ...] | list[ManagedFieldsEntry] = ...) -> None: ...
+
     def __post_init__(self) -> None:
         if not self.labels and self.labels is not EMPTY_MAP:
             force_setattr(self, "labels", EMPTY_MAP)
@@ -120,6 +123,9 @@ class DeleteOptions(ApiStruct, frozen=True, kw_only=True, rename={"grace_period_
     dry_run: tuple[str, ...] = ()
     ignore_store_read_error_with_cluster_breaking_potential: bool | None = None
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., grace_period_seconds: Int64 | None = ..., preconditions: Preconditions | None = ..., orphan_dependents: bool | None = ..., propagation_policy: str | None = ..., dry_run: tuple[str, ...] | list[str] = ..., ignore_store_read_error_with_cluster_breaking_potential: bool | None = ...) -> None: ...
+
 
 class CreateOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dryRun", "field_manager": "fieldManager", "field_validation": "fieldValidation", "api_version": "apiVersion"}):
     kind: str = ""
@@ -127,6 +133,9 @@ class CreateOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dr
     dry_run: tuple[str, ...] = ()
     field_manager: str = ""
     field_validation: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., dry_run: tuple[str, ...] | list[str] = ..., field_manager: str = ..., field_validation: str = ...) -> None: ...
 
 
 class PatchOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dryRun", "field_manager": "fieldManager", "field_validation": "fieldValidation", "api_version": "apiVersion"}):
@@ -137,6 +146,9 @@ class PatchOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dry
     field_manager: str = ""
     field_validation: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., dry_run: tuple[str, ...] | list[str] = ..., force: bool | None = ..., field_manager: str = ..., field_validation: str = ...) -> None: ...
+
 
 class ApplyOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dryRun", "field_manager": "fieldManager", "api_version": "apiVersion"}):
     kind: str = ""
@@ -145,6 +157,9 @@ class ApplyOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dry
     force: bool = always(False)
     field_manager: str = always("")
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., dry_run: tuple[str, ...] | list[str] = ..., force: bool = ..., field_manager: str = ...) -> None: ...
+
 
 class UpdateOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dryRun", "field_manager": "fieldManager", "field_validation": "fieldValidation", "api_version": "apiVersion"}):
     kind: str = ""
@@ -152,6 +167,9 @@ class UpdateOptions(ApiStruct, frozen=True, kw_only=True, rename={"dry_run": "dr
     dry_run: tuple[str, ...] = ()
     field_manager: str = ""
     field_validation: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., dry_run: tuple[str, ...] | list[str] = ..., field_manager: str = ..., field_validation: str = ...) -> None: ...
 
 
 class Preconditions(ApiStruct, frozen=True, kw_only=True, rename={"resource_version": "resourceVersion"}):
@@ -178,6 +196,9 @@ class StatusDetails(ApiStruct, frozen=True, kw_only=True, rename={"retry_after_s
     causes: tuple[StatusCause, ...] = ()
     retry_after_seconds: Int32 = 0
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., group: str = ..., kind: str = ..., uid: str = ..., causes: tuple[StatusCause, ...] | list[StatusCause] = ..., retry_after_seconds: Int32 = ...) -> None: ...
+
 
 class StatusCause(ApiStruct, frozen=True, kw_only=True):
     reason: str = ""
@@ -191,6 +212,9 @@ class List(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVers
     metadata: ListMeta = shared(ListMeta)
     items: tuple[Raw, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: ListMeta = ..., items: tuple[Raw, ...] | list[Raw] = ...) -> None: ...
+
 
 class APIVersions(ApiStruct, frozen=True, kw_only=True, rename={"server_address_by_client_cidrs": "serverAddressByClientCIDRs", "api_version": "apiVersion"}):
     kind: str = always("APIVersions")
@@ -198,11 +222,17 @@ class APIVersions(ApiStruct, frozen=True, kw_only=True, rename={"server_address_
     versions: tuple[str, ...] = always(())
     server_address_by_client_cidrs: tuple[ServerAddressByClientCIDR, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., versions: tuple[str, ...] | list[str] = ..., server_address_by_client_cidrs: tuple[ServerAddressByClientCIDR, ...] | list[ServerAddressByClientCIDR] = ...) -> None: ...
+
 
 class APIGroupList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("APIGroupList")
     api_version: str = always("v1")
     groups: tuple[APIGroup, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., groups: tuple[APIGroup, ...] | list[APIGroup] = ...) -> None: ...
 
 
 class GroupVersionForDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"group_version": "groupVersion"}):
@@ -217,6 +247,9 @@ class APIGroup(ApiStruct, frozen=True, kw_only=True, rename={"preferred_version"
     versions: tuple[GroupVersionForDiscovery, ...] = always(())
     preferred_version: GroupVersionForDiscovery = shared(GroupVersionForDiscovery)
     server_address_by_client_cidrs: tuple[ServerAddressByClientCIDR, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., name: str = ..., versions: tuple[GroupVersionForDiscovery, ...] | list[GroupVersionForDiscovery] = ..., preferred_version: GroupVersionForDiscovery = ..., server_address_by_client_cidrs: tuple[ServerAddressByClientCIDR, ...] | list[ServerAddressByClientCIDR] = ...) -> None: ...
 
 
 class ServerAddressByClientCIDR(ApiStruct, frozen=True, kw_only=True, rename={"client_cidr": "clientCIDR", "server_address": "serverAddress"}):
@@ -236,6 +269,9 @@ class APIResource(ApiStruct, frozen=True, kw_only=True, rename={"singular_name":
     categories: tuple[str, ...] = ()
     storage_version_hash: str = ""
 
+    if TYPE_CHECKING:
+        def __init__(self, *, name: str = ..., singular_name: str = ..., namespaced: bool = ..., group: str = ..., version: str = ..., kind: str = ..., verbs: tuple[str, ...] | list[str] = ..., short_names: tuple[str, ...] | list[str] = ..., categories: tuple[str, ...] | list[str] = ..., storage_version_hash: str = ...) -> None: ...
+
 
 class APIResourceList(ApiStruct, frozen=True, kw_only=True, rename={"group_version": "groupVersion", "api_version": "apiVersion"}):
     kind: str = always("APIResourceList")
@@ -243,14 +279,23 @@ class APIResourceList(ApiStruct, frozen=True, kw_only=True, rename={"group_versi
     group_version: str = always("")
     resources: tuple[APIResource, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., group_version: str = ..., resources: tuple[APIResource, ...] | list[APIResource] = ...) -> None: ...
+
 
 class RootPaths(ApiStruct, frozen=True, kw_only=True):
     paths: tuple[str, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, paths: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class LabelSelector(ApiStruct, frozen=True, kw_only=True, rename={"match_labels": "matchLabels", "match_expressions": "matchExpressions"}):
     match_labels: Mapping[str, str] = EMPTY_MAP
     match_expressions: tuple[LabelSelectorRequirement, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, match_labels: Mapping[str, str] = ..., match_expressions: tuple[LabelSelectorRequirement, ...] | list[LabelSelectorRequirement] = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if not self.match_labels and self.match_labels is not EMPTY_MAP:
@@ -262,11 +307,17 @@ class LabelSelectorRequirement(ApiStruct, frozen=True, kw_only=True):
     operator: str = always("")
     values: tuple[str, ...] = ()
 
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., operator: str = ..., values: tuple[str, ...] | list[str] = ...) -> None: ...
+
 
 class FieldSelectorRequirement(ApiStruct, frozen=True, kw_only=True):
     key: str = always("")
     operator: str = always("")
     values: tuple[str, ...] = ()
+
+    if TYPE_CHECKING:
+        def __init__(self, *, key: str = ..., operator: str = ..., values: tuple[str, ...] | list[str] = ...) -> None: ...
 
 
 class ManagedFieldsEntry(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion", "fields_type": "fieldsType", "fields_v1": "fieldsV1"}):
@@ -277,6 +328,9 @@ class ManagedFieldsEntry(ApiStruct, frozen=True, kw_only=True, rename={"api_vers
     fields_type: str = ""
     fields_v1: Raw = NO_RAW
     subresource: str = ""
+
+    if TYPE_CHECKING:
+        def __init__(self, *, manager: str = ..., operation: str = ..., api_version: str = ..., time: str | None = ..., fields_type: str = ..., fields_v1: Raw = ..., subresource: str = ...) -> None: ...
 
     def __post_init__(self) -> None:
         if self.fields_v1 == NULL_RAW:
@@ -289,6 +343,9 @@ class Table(ApiStruct, frozen=True, kw_only=True, rename={"column_definitions": 
     metadata: ListMeta = shared(ListMeta)
     column_definitions: tuple[TableColumnDefinition, ...] = always(())
     rows: tuple[TableRow, ...] = always(())
+
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: ListMeta = ..., column_definitions: tuple[TableColumnDefinition, ...] | list[TableColumnDefinition] = ..., rows: tuple[TableRow, ...] | list[TableRow] = ...) -> None: ...
 
 
 class TableColumnDefinition(ApiStruct, frozen=True, kw_only=True):
@@ -303,6 +360,9 @@ class TableRow(ApiStruct, frozen=True, kw_only=True):
     cells: tuple[Any, ...] = always(())
     conditions: tuple[TableRowCondition, ...] = ()
     object: Raw = always(NULL_RAW)
+
+    if TYPE_CHECKING:
+        def __init__(self, *, cells: tuple[Any, ...] | list[Any] = ..., conditions: tuple[TableRowCondition, ...] | list[TableRowCondition] = ..., object: Raw = ...) -> None: ...
 
 
 class TableRowCondition(ApiStruct, frozen=True, kw_only=True):
@@ -330,6 +390,9 @@ class PartialObjectMetadataList(ApiStruct, frozen=True, kw_only=True, rename={"a
     metadata: ListMeta = shared(ListMeta)
     items: tuple[PartialObjectMetadata, ...] = always(())
 
+    if TYPE_CHECKING:
+        def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: ListMeta = ..., items: tuple[PartialObjectMetadata, ...] | list[PartialObjectMetadata] = ...) -> None: ...
+
 
 class Condition(ApiStruct, frozen=True, kw_only=True, rename={"observed_generation": "observedGeneration", "last_transition_time": "lastTransitionTime"}):
     type: str = always("")
@@ -338,6 +401,9 @@ class Condition(ApiStruct, frozen=True, kw_only=True, rename={"observed_generati
     last_transition_time: Time | None = always(None)
     reason: str = always("")
     message: str = always("")
+
+    if TYPE_CHECKING:
+        def __init__(self, *, type: str = ..., status: str = ..., observed_generation: Int64 = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
 
 
 class WatchEvent(ApiStruct, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ Based on the Kubernetes API concepts page and the query parameters of the ``meta
 """
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec.structs import asdict
@@ -14,7 +14,7 @@ from kube.apimachinery import errors, serializer
 from kube.apimachinery.errors import INTERNAL_ERROR, ApiError
 from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.names import check_path_segment_name
-from kube.apimachinery.watch import ERROR, AnyWatchEvent, WatchEvent
+from kube.apimachinery.watch import ERROR, AnyWatchEvent, EventType, WatchEvent
 from kube.base.cause import Tracer
 from kube.client.errors import UnreadableWatchError
 from kube.client.interface import NO_OPTIONS, ObjectList, Patch, Request
@@ -210,6 +210,8 @@ class WatchEventStreamParser:
                 cause = None
                 if event.traceparent and self._tracer is not None:
                     cause = self._tracer.cause_from_headers(asdict(event))
-                yield WatchEvent(event.type, self._objects.decode(bytes(event.object)), cause)
+                yield WatchEvent(
+                    cast("EventType", event.type), self._objects.decode(bytes(event.object)), cause
+                )
         except (serializer.DecodeError, msgspec.MsgspecError) as error:
             self.error = UnreadableWatchError(f"a watch event cannot be decoded: {error}")

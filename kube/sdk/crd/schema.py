@@ -29,19 +29,27 @@ _INT_OR_STRING: Final = {
     "anyOf": [{"type": "integer"}, {"type": "string"}],
 }
 _NUMBER: Final = r"([0-9]+(\.[0-9]*)?|\.[0-9]+)"
+_DATE_TIME: Final = {
+    "type": "string",
+    "format": "date-time",
+    "pattern": r"^[1-9].{9}T.{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$",  # the format alone is laxer than RFC 3339
+}
 _SCALARS: Final[Mapping[type, Schema]] = {
     inspect.BoolType: {"type": "boolean"},
     inspect.StrType: {"type": "string"},
     inspect.IntType: {"type": "integer", "format": "int64"},
     inspect.FloatType: {"type": "number"},
     inspect.BytesType: {"type": "string", "format": "byte"},
-    inspect.DateTimeType: {"type": "string", "format": "date-time"},
+    inspect.DateTimeType: _DATE_TIME,
     inspect.DateType: {"type": "string", "format": "date"},
-    inspect.UUIDType: {"type": "string", "format": "uuid"},
+    inspect.UUIDType: {"type": "string", "format": "uuid", "pattern": "^.{8}(-.{4}){3}-.{12}$"},
     inspect.AnyType: {_PRESERVE_UNKNOWN: True},
     inspect.RawType: {_PRESERVE_UNKNOWN: True},
-    Quantity: {**_INT_OR_STRING, "pattern": rf"^[+-]?{_NUMBER}([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"},
-    Time: {"type": "string", "format": "date-time"},
+    Quantity: {
+        **_INT_OR_STRING,
+        "pattern": rf"^[+-]?{_NUMBER}([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{{1,3}})?$",
+    },
+    Time: _DATE_TIME,
     MicroTime: {"type": "string", "format": "date-time", "pattern": r"\.[0-9]{6}[Z+-]"},
     Duration: {"type": "string", "pattern": f"^[+-]?(0|({_NUMBER}(ns|us|\u00b5s|ms|s|m|h))+)$"},
 }
@@ -58,6 +66,8 @@ def build_schema(info: inspect.Type, path: str, parents: tuple[type, ...] = ()) 
     schema = _build_non_null_schema(info, path, parents)
     if is_nullable(info):
         schema["nullable"] = True
+        if "enum" in schema:  # null never matches an enum, but it skips allOf
+            schema["allOf"] = [{"enum": schema.pop("enum")}]
     return schema
 
 
@@ -99,11 +109,14 @@ def _build_scalar(info: inspect.Type, path: str) -> Schema:
         name = kind.__name__ if isinstance(info, inspect.CustomType) else kind.__name__.removesuffix("Type")
         _refuse(path, _REMEDIES.get(kind, f"{name} has no schema: use a Model or a JSON type"))
     schema = dict(_SCALARS[kind])
-    if isinstance(info, inspect.StrType):
+    if schema.get("type") == "string" and "format" in schema:
+        # kube-apiserver takes any list for a string that has a format. No list meets both of these limits.
+        schema |= {"minItems": 1, "maxItems": 0}
+    elif isinstance(info, inspect.StrType):
         schema |= _build_length_limits(info, "Length") | ({"pattern": info.pattern} if info.pattern else {})
     elif isinstance(info, inspect.IntType | inspect.FloatType):
         schema |= _build_bounds(info, path)
-    elif isinstance(info, inspect.BytesType) and _build_length_limits(info, ""):
+    if isinstance(info, inspect.BytesType) and _build_length_limits(info, ""):
         _refuse(path, "the server would count base64 characters, not bytes: use a cel_rule for the length")
     elif isinstance(info, inspect.DateTimeType) and info.tz is False:
         _refuse(path, "a time needs a time zone")
@@ -208,12 +221,20 @@ def _build_record(info: Any, path: str, parents: tuple[type, ...]) -> Schema:
 
 
 def _build_property(field: inspect.Field, text: str | None, path: str, parents: tuple[type, ...]) -> Schema:
-    schema, default = build_schema(field.type, path, parents), get_default(field)
+    default = get_default(field)
+    # If the default is None, the server may prune a null: the absent field is read as None too.
+    schema = (_build_non_null_schema if default is None else build_schema)(field.type, path, parents)
     if text:
         schema["description"] = text
-    if default is None:  # the server then prunes a null, and the absent field is read as None
-        schema.pop("nullable", None)
-    elif default is not NODEFAULT and not is_empty(default):
+    # The server checks the other defaults, but these are not a part of the schema.
+    is_allowed = (
+        is_nullable(field.type)
+        if default is None
+        else not (schema.get("minItems") or schema.get("minProperties"))
+    )
+    if is_empty(default) and not is_allowed:
+        _refuse(path, f"its type does not allow its default, {default!r}")
+    if default is not NODEFAULT and not is_empty(default):
         schema["default"] = to_tree(default)
         if schema["default"] != to_tree(get_default(field)):
             _refuse(path, "its default differs from call to call")
