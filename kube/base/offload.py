@@ -5,9 +5,13 @@ a thread. It must therefore have no side effects, and the objects that it reads 
 """
 
 import asyncio
+import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
+from importlib import import_module
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
@@ -80,6 +84,17 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         return await result
     finally:
         _PENDING_THREAD_CALLS[loop] -= 1
+
+
+async def import_in_thread(*modules: str) -> None:
+    """Imports large modules without blocking the event loop. The thread ends with this call."""
+    if missing := [name for name in modules if name not in sys.modules]:
+        loop = asyncio.get_running_loop()
+        with (
+            ThreadPoolExecutor(1) as thread,
+            suppress(NotImplementedError),
+        ):  # a virtual-time loop has no threads
+            await loop.run_in_executor(thread, lambda: list(map(import_module, missing)))
 
 
 def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:

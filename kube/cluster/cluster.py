@@ -30,6 +30,7 @@ from kube.base.cache import clear_memoized_caches
 from kube.base.chance import SeededRandom
 from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
 from kube.base.metrics import Metrics
+from kube.base.offload import import_in_thread
 from kube.base.on_demand import LazyModule, LazyObject
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Transport
@@ -48,7 +49,8 @@ from kube.cluster.readiness import is_leader_election_request, wait_until_usable
 from kube.cluster.registration import register_control_plane_instance
 from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.cluster.store import ClusterStore
-from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.activation import ACTIVATION
+from kube.controllers.initializers import ControllerSettings, controller_factories, controller_modules
 from kube.controllers.names import select_enabled_controllers
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
@@ -74,6 +76,7 @@ __all__ = ("Cluster", "ClusterConfig")
 P = ParamSpec("P")
 T = TypeVar("T")
 
+_MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
@@ -163,6 +166,12 @@ class Cluster:
             self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
             causes = self._tracing.causes
         system = self._system = ActorSystem(clock=guard, chance=rng, metrics=metrics, causes=causes)
+        # These lazy imports would block the host program's event loop for over 100 ms.
+        await import_in_thread(
+            *(("kube.actors.scheduler.actor",) if config.scheduler else ()),
+            *controller_modules(name for name in self._controllers if name not in ACTIVATION),
+            *(_MANIFEST_MODULES if config.manifests is not None else ()),
+        )
         store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
         if config.may_have_existing_data and config.seed is not None:

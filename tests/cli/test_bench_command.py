@@ -318,6 +318,7 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
             "--rows patch watcher --seconds 0.2 --connections 4 --pods 2 --watchers 2 --patches 1",
             "patch: backlog",
         ),
+        ("apiserver/stalled", "--runs 1 --watchers 2 --pods 20", "peak memory with 2 stalled watchers"),
         ("cluster/limit", "--nodes 2 --pods 30 --fractions 1", "2 nodes, 30 pods: p99 of pod start"),
     ],
 )

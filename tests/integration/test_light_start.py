@@ -47,7 +47,7 @@ PARTS = (
 )
 """Packages and modules that a cluster without such objects and clients does not need."""
 
-MOST = 710
+MOST = 715
 """The project's modules that a start may import, without its packages. Each takes about a quarter of a millisecond."""
 
 
@@ -75,3 +75,30 @@ def test_the_log_of_kube_up_does_not_import_rich() -> None:
     modules = done.stdout.split()
     assert "structlog" in modules
     assert [name for name in modules if name.partition(".")[0] in ("attr", "pygments", "rich")] == []
+
+
+IMPORTS_ON_THE_LOOP = """
+import asyncio, sys, threading
+from kube import Cluster
+
+def report(event, arguments):
+    if event == "import" and threading.current_thread() is threading.main_thread():
+        print(arguments[0])
+
+async def main():
+    cluster = Cluster(manifests="{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
+    sys.addaudithook(report)
+    async with cluster:
+        assert threading.active_count() == 1
+
+asyncio.run(main())
+"""
+
+
+def test_the_first_start_does_its_large_imports_outside_of_the_event_loop() -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", IMPORTS_ON_THE_LOOP], capture_output=True, text=True, check=True
+    )
+    modules = done.stdout.split()
+    assert {"numpy", "yaml", "kube.scheduler.scheduler"}.isdisjoint(modules)
+    assert len(modules) < 40

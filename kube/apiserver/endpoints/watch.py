@@ -37,8 +37,10 @@ Compression = Literal["", "stream", "members"]
 MAX_BACKLOG_BYTES: Final = 1 << 20
 """A watch is paused when the events that wait for its client exceed this size. Streams share these events."""
 _LOG: Final = get_logger(__name__)
-_MAX_WRITE_BYTES: Final = 32 * 1024
+_MAX_WRITE_BYTES: Final = 16 * 1024
 """The maximum bytes per write. A stalled client's connection buffers a few of these."""
+_MAX_COMPRESSED_BATCH_BYTES: Final = 96 * 1024
+"""The size of a batch before compression. Larger batches compress better."""
 _MAX_FLUSH_BYTES: Final = 256 * 1024
 """After a stream has written this many bytes, it continues in a later event loop iteration."""
 _MAX_SHARED_BATCHES: Final = 64
@@ -160,11 +162,11 @@ class WatchFrameEncoder:
         own, so that no stream copies it.
         """
         frames: list[bytes] = []
-        size = 0
+        size, limit = 0, _MAX_COMPRESSED_BATCH_BYTES if self._compression else _MAX_WRITE_BYTES
         for event in events:
             frame = self._encode_frame(event)
             size += len(frame)
-            if frames and size > _MAX_WRITE_BYTES:
+            if frames and size > limit:
                 break
             frames.append(frame)
         taken, is_full = events[: len(frames)], len(frames) < len(events)
@@ -421,7 +423,7 @@ class WatchStream:
             if size <= _MAX_WRITE_BYTES or self._frames.is_websocket:
                 for message in batch.messages:
                     writer.write(message)
-                return size
+                return max(size, len(batch.uncompressed))
             self._unsent = memoryview(batch.messages[0])
         piece, self._unsent = bytes(self._unsent[:_MAX_WRITE_BYTES]), self._unsent[_MAX_WRITE_BYTES:] or b""
         writer.write(piece)

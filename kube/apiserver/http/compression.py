@@ -18,7 +18,7 @@ _LEVEL: Final = 1
 _GZIP_WINDOW_BITS: Final = 31
 """zlib's window bits for the gzip format."""
 _CHUNK_BYTES: Final = 256 * 1024
-_MIN_STREAM_WRITE_BYTES: Final = 16 * 1024
+_MIN_STREAM_WRITE_BYTES: Final = 4 * 1024
 _EMPTY_FINAL_BLOCK: Final = b"\x03\x00"
 GZIP_HEADERS: Final = (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
 _ZERO_QUALITY_PATTERN: Final = re.compile(r";\s*q=0(\.0*)?\s*$")

@@ -58,7 +58,7 @@ _MAX_WRITE_BYTES: Final = 96 * 1024
 """The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
 shrinks after a large write. Much lower limits slow down watches.
 """
-_STREAM_BUFFER_BYTES: Final = 16 * 1024
+_STREAM_BUFFER_BYTES: Final = 4 * 1024
 """A stream is congested when more than this is waiting in the transport. The default for TLS is 512 KiB."""
 _STREAM_UNSENT_BYTES: Final = 128 * 1024
 """The kernel's limit for a stream's unsent bytes. Without it, a stalled client takes megabytes of kernel memory."""

@@ -12,7 +12,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpStream, UpgradableConn
 
 _HEARTBEAT_SECONDS: Final = 60.0
 """The interval between pings that check whether a watch client is still connected."""
-_CONGESTION_THRESHOLD_BYTES: Final = 32 * 1024
+_CONGESTION_THRESHOLD_BYTES: Final = 16 * 1024
 """The writer is congested when more than this many bytes are queued."""
 _HANDSHAKE_REQUEST_PREFIX: Final = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
 _SUBPROTOCOL_PATTERN: Final = re.compile(r"[ -+\--~]{1,1024}")

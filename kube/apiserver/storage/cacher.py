@@ -261,7 +261,10 @@ class Cacher:
         return watcher
 
     async def _deliver_current_state(self, options: WatchOptions, watcher: Watcher) -> None:
-        initial = await self._to_added_events(await self._select_entries(options.selection))
+        initial: list[StoredEvent] = []
+        entries = await self._select_entries(options.selection)
+        async for batch in iter_batches_with_checkpoints(entries, cost=1 if options.flow is None else 3):
+            initial += self._history.share(watcher, [StoredEvent("ADDED", entry) for entry in batch])
         if options.send_initial_events and options.bookmarks:
             initial.append(self._build_bookmark(watcher.position))
         if initial:
@@ -282,12 +285,6 @@ class Cacher:
         async for batch in iter_batches_with_checkpoints(found, cost=selection.work):
             selected += [entry for entry in batch if matches(entry.object)]
         return selected
-
-    async def _to_added_events(self, entries: Sequence[StoredObjectVersion]) -> list[StoredEvent]:
-        events: list[StoredEvent] = []
-        async for batch in iter_batches_with_checkpoints(entries, cost=1):
-            events += [StoredEvent("ADDED", entry) for entry in batch]
-        return events
 
     def _build_bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
         """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial events."""

@@ -3,6 +3,7 @@
 from contextlib import aclosing
 from functools import partial
 from typing import Final
+from weakref import WeakValueDictionary
 
 from kube.apimachinery.errors import ApiError, too_old_resource_version
 from kube.apiserver.storage.errors import CorruptObjectError
@@ -24,6 +25,7 @@ class HistoryReader:
         self._cache = cache
         self._storage = storage
         self._tasks = tasks
+        self._undelivered: WeakValueDictionary[tuple[str, bytes, int], StoredEvent] = WeakValueDictionary()
 
     async def catch_up(self, watcher: Watcher) -> None:
         """Delivers the changes after the watcher's position, until the watcher is live, paused or closed.
@@ -60,14 +62,23 @@ class HistoryReader:
         if not self._tasks.closed:
             self._tasks.start(run(), name="watch catch-up")
 
+    def share(self, watcher: Watcher, events: list[StoredEvent]) -> list[StoredEvent]:
+        """Replaces past events with the equal ones that other slow receivers still hold, so that each is decoded
+        and encoded only once in memory.
+        """
+        if watcher.flow is None:
+            return events
+        known = self._undelivered
+        return [known.setdefault((each.type, each.entry.key, each.entry.revision), each) for each in events]
+
     async def _deliver_page(self, watcher: Watcher, page_bytes: float) -> None:
         if watcher.position >= self._cache.floor:
             changes, through = self._read_cache(watcher.position, page_bytes)
         else:
             changes, through = await self._read_store(watcher.position, page_bytes)
         events: list[StoredEvent] = []
-        async for batch in iter_batches_with_checkpoints(changes, cost=2):
-            events += watcher.select_past_events(batch)
+        async for batch in iter_batches_with_checkpoints(changes, cost=4):
+            events += self.share(watcher, watcher.select_past_events(batch))
         watcher.position = through
         if events:
             watcher.deliver(events)

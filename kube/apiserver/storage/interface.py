@@ -133,7 +133,7 @@ class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
         return f"<Entry {self.key.decode()} at {self.revision}>"
 
 
-class StoredEvent(PerInstanceMemoCache, eq=False):
+class StoredEvent(PerInstanceMemoCache, eq=False, weakref=True):
     """A watch event, shared by all streams that deliver it. For a deletion, ``entry`` is the object's last
     state.
 

@@ -373,7 +373,7 @@ async def test_large_events_are_written_in_several_turns():
     assert sum(map(len, writer.frames)) < 400_000
     await until(lambda: b"".join(writer.frames).count(b"\n\r\n") == 6)
     assert len(writer.events) == 6
-    assert max(map(len, writer.frames)) <= 32 * 1024
+    assert max(map(len, writer.frames)) <= 16 * 1024
 
 
 async def test_a_server_that_stops_finishes_the_event_that_it_has_begun():
