@@ -27,6 +27,7 @@ nav:
   - Embedding: docs/start/embedding.md
   - The client: docs/start/client.md
   - Testing operators: docs/start/testing-operators.md
+  - Custom resource classes: docs/guides/custom-resources.md
   - Writing controllers: docs/guides/writing-controllers.md
   - Faults and time: docs/guides/test-bench.md
   - Snapshots: docs/guides/snapshots.md
