@@ -49,7 +49,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
         if not 0 < first <= last <= 65535:
             raise ValueError(f"--service-node-port-range: {first}-{last} is not a range of ports")
         if self.cors_allowed_origins:
-            from kube.apiserver.http.cors import CorsPolicy  # noqa: PLC0415  # lazy import: imports RE2
+            from kube.apiserver.cors import CorsPolicy  # noqa: PLC0415  # lazy import: imports RE2
 
             CorsPolicy(self.cors_allowed_origins)
 

@@ -64,13 +64,13 @@ from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
+    from kube.apiserver import cors
     from kube.apiserver.audit.events import Auditor
     from kube.apiserver.endpoints import cbor
     from kube.apiserver.flowcontrol import max_in_flight
-    from kube.apiserver.http import cors
 else:
     cbor = LazyModule("kube.apiserver.endpoints.cbor")
-    cors = LazyModule("kube.apiserver.http.cors")
+    cors = LazyModule("kube.apiserver.cors")
     max_in_flight = LazyModule("kube.apiserver.flowcontrol.max_in_flight")
 
 REQUEST_TIMEOUT: Final = 60.0
