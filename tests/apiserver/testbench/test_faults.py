@@ -78,7 +78,7 @@ async def test_open_watches_are_held_expired_and_broken(cluster: Cluster, client
         with pytest.raises(ApiError) as raised:
             await anext(events)
         assert raised.value.code == 410
-    async with client.watch(ConfigMap, namespace="empty") as events:
+    async with client.watch(ConfigMap, namespace="empty", timeout_seconds=600) as events:
         with cluster.faults.break_watches() as rule, pytest.raises(ConnectionFailedError):
             await anext(events)
         assert rule.hits == 1
