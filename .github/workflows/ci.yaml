@@ -13,8 +13,8 @@ jobs:
   check:
     runs-on: ubuntu-latest
     steps:
-    - uses: actions/checkout@v4
-    - uses: actions/setup-python@v5
+    - uses: actions/checkout@v7
+    - uses: actions/setup-python@v7
       with:
         python-version: "3.11"
     - run: make check docs
@@ -28,25 +28,21 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
-    - uses: actions/checkout@v4
-    - uses: actions/setup-python@v5
+    - uses: actions/checkout@v7
+    - uses: actions/setup-python@v7
       with:
         python-version: ${{ matrix.python }}
     # These are the commands of `make test`, whose Makefile needs a POSIX system.
     - run: python -m pip install --constraint constraints.txt --editable ".[dev]"
     - run: python -m pytest -n auto -m "not long and not slow"
 
-  publish:
+  # Building runs code from many packages, so it must not have the permission to publish.
+  build:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [check, test]
     runs-on: ubuntu-latest
-    environment: pypi
-    permissions:
-      contents: read
-      id-token: write # for PyPI's trusted publishing
     steps:
-    - uses: actions/checkout@v4
-    - uses: actions/setup-python@v5
+    - uses: actions/checkout@v7
+    - uses: actions/setup-python@v7
       with:
         python-version: "3.11"
     - run: python -m pip install build twine
@@ -56,4 +52,21 @@ jobs:
     - name: Check that the tag names the version
       run: test -e "dist/kube_actors-${GITHUB_REF_NAME#v}.tar.gz"
     - run: twine check --strict dist/*
+    - uses: actions/upload-artifact@v7
+      with:
+        name: dist
+        path: dist/
+        if-no-files-found: error
+
+  publish:
+    needs: [check, test, build]
+    runs-on: ubuntu-latest
+    environment: pypi
+    permissions:
+      id-token: write # for PyPI's trusted publishing
+    steps:
+    - uses: actions/download-artifact@v8
+      with:
+        name: dist
+        path: dist/
     - uses: pypa/gh-action-pypi-publish@release/v1
