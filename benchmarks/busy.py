@@ -17,11 +17,15 @@ class Meter:
     def __init__(self) -> None:
         self._start = _read_seconds()
 
-    def share(self) -> float | None:
-        """Returns a value from 0 to 1, or None without Linux's /proc."""
+    def share(self, orphan_seconds: float = 0.0) -> float | None:
+        """Returns a value from 0 to 1, or None without Linux's /proc.
+
+        ``orphan_seconds`` is the CPU time of the benchmark's own processes that no parent has waited for.
+        """
         if self._start is None or (end := _read_seconds()) is None:
             return None
         total, others = (after - before for before, after in zip(self._start, end, strict=True))
+        others -= orphan_seconds
         return round(others / total, 3) if others > _LEAST_SECONDS else 0.0
 
 

@@ -3,6 +3,7 @@
 import ast
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -11,29 +12,46 @@ from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 import msgspec
 
 from benchmarks import compare, page
-from benchmarks.harness import STOP_SIGNALS, Parser, common_options
+from benchmarks.harness import FAIL_IF_WORSE_HELP, STOP_SIGNALS, Parser, common_options
+from benchmarks.history import check_folder, find_last_two_runs, save, save_run
 from benchmarks.processes import directory
 from benchmarks.results import Result, Row, as_markdown, as_text
+from benchmarks.turns import TURNS, Turn, merge_turns, needs_another_turn
 from kube.cli.errors import CommandError, warn
 
 FOLDER = Path(__file__).parent
-TURNS = 5
+NO_VERDICT = 3
+"""The exit status if something could not be checked, as in `kube shake` and `kube simulate`."""
 FORMER = {"scheduler_perf/scheduling_basic": ["scheduler_perf", "SchedulingBasic"]}
 """Maps benchmark names of earlier releases to the current arguments."""
 USAGE = """Usage: kube bench NAME [OPTIONS]
-       kube bench compare BEFORE.json AFTER.json
+       kube bench compare [BEFORE.json AFTER.json]
        kube bench --list
 
   Run a benchmark, or a whole group such as store. It prints a table, and
   writes JSON and an HTML report to benchmarks/results in the working directory.
+  Every run keeps a file of its own there, in the folder history.
   kube bench NAME --help shows its options and its method.
 
+  To compare the last two runs:            kube bench compare
+  To compare two versions of an operator:  kube bench operator --baseline OLD ... -- NEW
+  To compare schedulers:                   kube simulate --scheduler-config
+
 Benchmarks:"""
+
+
+class Side(NamedTuple):
+    """One of two versions that run alternately."""
+
+    label: str
+    python: str
+    arguments: list[str]
 
 
 def main(arguments: list[str]) -> None:
@@ -85,48 +103,110 @@ def titles(known: dict[str, str]) -> str:
 
 def run(title: str, names: list[str], arguments: list[str], options: Namespace) -> None:
     """The report is rewritten after each benchmark, so that a later failure loses nothing."""
-    if options.turns and not options.against:
-        raise click.UsageError("--turns can only be used with --against")
-    other = options.against and python_of(options.against)
     if {"-h", "--help"} & set(split_program(arguments)[0]):
         measure(sys.executable, names[0], ["--help"])
+    sides = choose_sides(names, arguments, options)
     check_folder(options.results)
-    shown = []
+    shown, pairs = [], []
     for name in names:
-        if other:
-            before, after = by_turns(other, name, arguments, options.turns or TURNS)
-            save(options.results, f"{name}-before.json", encoded(before))
-            shown.append(compare.compare(before, after))
+        if sides:
+            pairs.append(by_turns(name, sides, options))
+            shown.append(compare.compare(*pairs[-1]))
+            show(shown[-1], options.output)
         else:
-            after = measure(sys.executable, name, arguments)
-            shown.append(after)
-        show(shown[-1], options.output)
-        written = [
-            save(options.results, f"{name}.json", encoded(after)),
-            save(options.results, f"{title}.html", page.page(title, shown)),
-        ]
-        if after.summary and not other:
-            written.append(save(options.results, f"{name}.md", as_markdown(after.summary)))
-            written.append(save(options.results, f"{name}.svg", page.plot(after)))
-        click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
+            shown.append(run_once(name, arguments, options))
+        click.echo(f"Wrote {save(options.results, f'{title}.html', page.page(title, shown))}", err=True)
+    if options.fail_if_worse:
+        fail_if_worse(pairs)
+
+
+def run_once(name: str, arguments: list[str], options: Namespace) -> Result:
+    result = measure(sys.executable, name, arguments)
+    try:  # Saving comes first because printing fails on a closed pipe. If saving fails, the table is still printed.
+        written = save_run(options.results, name, encoded(result))
+    finally:
+        show(result, options.output)
+    if result.summary:
+        written.append(save(options.results, f"{name}.md", as_markdown(result.summary)))
+        written.append(save(options.results, f"{name}.svg", page.plot(result)))
+    click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
+    return result
+
+
+def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> tuple[Side, Side] | None:
+    """Returns the earlier and the later version, or None if nothing is compared. Raises UsageError."""
+    if options.baseline is None:
+        if options.against:
+            other = python_of(options.against)
+            return Side(other, other, arguments), Side(sys.executable, sys.executable, arguments)
+        if options.turns or options.fail_if_worse:
+            flag = "--turns" if options.turns else "--fail-if-worse"
+            raise click.UsageError(f"{flag} can only be used with --against or --baseline")
+        return None
+    if names != ["operator"] or options.against:
+        raise click.UsageError("--baseline can only be used with kube bench operator, and without --against")
+    own, program = split_program(arguments)
+    try:
+        baseline = shlex.split(options.baseline)
+    except ValueError as error:
+        raise click.UsageError(f"--baseline is not a command line: {error}") from None
+    if not baseline or not program[1:]:
+        raise click.UsageError(
+            "name both versions, as in: --baseline './old/manager --flag' -- ./manager --flag"
+        )
+    return (
+        Side(f"before: {shlex.join(baseline)}", sys.executable, [*own, "--", *baseline]),
+        Side(f"after: {shlex.join(program[1:])}", sys.executable, arguments),
+    )
 
 
 def compare_files(arguments: list[str], options: Namespace) -> None:
-    parser = Parser(prog="kube bench compare", description=compare.__doc__, epilog=compare.METHOD)
-    parser.add_argument("before", type=Path, metavar="BEFORE.json", help="the result of a benchmark")
-    parser.add_argument("after", type=Path, metavar="AFTER.json", help="a later result of the same benchmark")
+    parser = Parser(
+        prog="kube bench compare",
+        description=f"{compare.__doc__} By default, these are the last two runs of the latest benchmark.",
+        epilog=compare.METHOD,
+        allow_abbrev=False,
+    )
     parser.add_argument(
-        "--results", metavar="DIR", help="the directory for the HTML report [benchmarks/results]"
+        "before", type=Path, nargs="?", metavar="BEFORE.json", help="the result of a benchmark"
+    )
+    parser.add_argument(
+        "after", type=Path, nargs="?", metavar="AFTER.json", help="a later result of the same benchmark"
+    )
+    parser.add_argument(
+        "--results", metavar="DIR", help="the directory of the runs and the HTML report [benchmarks/results]"
     )
     parser.add_argument("-o", "--output", choices=("text", "json"), help="what to print [text]")
+    parser.add_argument("--fail-if-worse", action="store_true", help=FAIL_IF_WORSE_HELP)
     files = parser.parse_args(arguments)
-    if options.against or options.turns:
+    if options.against or options.turns or options.baseline is not None:
         parser.error(
-            "--against and --turns belong to a benchmark, as in: kube bench store/puts --against DIR"
+            "--against, --baseline and --turns belong to a benchmark, as in: kube bench store/puts --against DIR"
         )
-    result = compare.compare(compare.read(files.before), compare.read(files.after))
+    if files.before is None:
+        files.before, files.after = find_last_two_runs(options.results)
+        click.echo(f"Before: {files.before}\nAfter:  {files.after}", err=True)
+    elif files.after is None:
+        parser.error("name two files, or none to compare the last two runs")
+    pair = compare.read(files.before), compare.read(files.after)
+    result = compare.compare(*pair)
     show(result, options.output)
     click.echo(f"Wrote {save(options.results, 'compare.html', page.page('compare', [result]))}", err=True)
+    if options.fail_if_worse:
+        fail_if_worse([pair])
+
+
+def fail_if_worse(pairs: list[tuple[Result, Result]]) -> None:
+    """Exits unless every row was checked and none is worse."""
+    is_worse = is_unchecked = False
+    for before, after in pairs:
+        worse, unchecked = compare.find_regressions(before, after)
+        for heading, rows in (("Worse", worse), ("No verdict", unchecked)):
+            if rows:
+                click.echo(f"{heading} in {after.benchmark}: {'; '.join(rows)}", err=True)
+        is_worse, is_unchecked = is_worse or bool(worse), is_unchecked or bool(unchecked)
+    if is_worse or is_unchecked:
+        sys.exit(1 if is_worse else NO_VERDICT)
 
 
 def python_of(folder: Path) -> str:
@@ -175,20 +255,38 @@ def passing_signals_to(worker: subprocess.Popen[bytes]) -> Iterator[None]:
             signal.signal(number, earlier)
 
 
-def by_turns(other: str, name: str, arguments: list[str], turns: int) -> tuple[Result, Result]:
-    """Returns the results of the other interpreter and of this one. The median of each run is one sample."""
-    pythons = (other, sys.executable)
-    runs: tuple[list[Result], list[Result]] = ([], [])
-    for number in range(turns):
-        for side in (1, 0) if number % 2 else (0, 1):
-            click.echo(f"Turn {number + 1} of {turns}: {pythons[side]}", err=True)
-            began = sum(os.times()[2:4])
-            runs[side].append(measure(pythons[side], name, arguments))
-            used = sum(os.times()[2:4]) - began
-            runs[side][-1].rows.append(
-                Row("processor time of the whole run", "s", [used], chart="The whole run")
-            )
-    return compare.merged(runs[0]), compare.merged(runs[1])
+def by_turns(name: str, sides: tuple[Side, Side], options: Namespace) -> tuple[Result, Result]:
+    """Runs both sides alternately, and saves and returns their results. The median of each run is one sample.
+
+    The completed turns are saved even if a later one fails or is interrupted.
+    """
+    count = options.turns or (None if options.baseline else TURNS)
+    turns: list[Turn] = []
+    try:
+        while len(turns) < count if count else needs_another_turn(turns):
+            runs = {}
+            for side in (1, 0) if len(turns) % 2 else (0, 1):
+                click.echo(
+                    f"Turn {len(turns) + 1}{f' of {count}' if count else ''}, {sides[side].label}", err=True
+                )
+                runs[side] = measure_side(name, sides[side], is_total_wanted=not options.baseline)
+            turns.append((runs[0], runs[1]))
+    finally:
+        if turns:
+            before, after = merge_turns(turns)
+            written = save_run(options.results, name, encoded(before), suffix="-before")
+            written += save_run(options.results, name, encoded(after))
+            click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
+    return before, after
+
+
+def measure_side(name: str, side: Side, *, is_total_wanted: bool) -> Result:
+    began = sum(os.times()[2:4])
+    result = measure(side.python, name, side.arguments)
+    if is_total_wanted:
+        used = sum(os.times()[2:4]) - began
+        result.rows.append(Row("processor time of the whole run", "s", [used], chart="The whole run"))
+    return result
 
 
 def show(result: Result, output: str) -> None:
@@ -198,23 +296,3 @@ def show(result: Result, output: str) -> None:
 
 def encoded(result: Result) -> str:
     return msgspec.json.format(msgspec.json.encode(result), indent=1).decode()
-
-
-def check_folder(folder: Path) -> None:
-    """Check that results can be written, before the benchmark runs. Raises CommandError."""
-    there = next(each for each in (folder, *folder.parents) if os.path.lexists(each))
-    if not there.is_dir() or not os.access(there, os.W_OK):
-        raise CommandError(f"{there} is not a folder that you can write to; choose another with --results")
-
-
-def save(folder: Path, name: str, content: str) -> Path:
-    """Raises CommandError."""
-    path = folder / name.replace("/", "-")
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        path.write_text(content, encoding="utf-8")
-    except OSError as error:
-        raise CommandError(
-            f"cannot write {path}: {error.strerror}; choose another folder with --results"
-        ) from None
-    return path

@@ -1,11 +1,13 @@
 """Report the significant differences between two results of a benchmark."""
 
 import json
+import shlex
 import subprocess
 import sys
 from math import sqrt
 from pathlib import Path
 from statistics import NormalDist
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -17,13 +19,19 @@ from kube.base import text
 from kube.cli.errors import CommandError
 
 CHANCE = 0.05
+CONFIRMED = 0.005
+"""The p-value at which repeating stops. With ten rows, one of them would often reach ``CHANCE`` by accident."""
 LEAST_CHANGE = 0.03
+SUSPECT_CHANGE = 0.1
+"""A row whose median is this much worse does not pass as unchanged, even if the difference is not significant."""
 METHOD = (
     "A row has changed if its medians differ by 3 percent or more, and the Mann-Whitney U test of its samples gives a "
     "p-value below 0.05. That takes about four runs on each side. If the machine was busy, only sizes, counts and CPU "
     "times get a verdict."
 )
 AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
+COUNTER = "per object"
+"""The unit of rows that a result leaves out if they are 0."""
 
 
 def read(path: Path) -> Result:
@@ -55,11 +63,60 @@ def verdict(before: Row, after: Row) -> str:
     change = after.median - before.median
     if abs(change) <= LEAST_CHANGE * abs(before.median) or chance(before.samples, after.samples) >= CHANCE:
         return "noise"
+    if after.is_detail:
+        return "lower" if change < 0 else "higher"
     return "better" if (change < 0) == (after.better == "less") else "worse"
+
+
+class RowChange(NamedTuple):
+    before: Row
+    after: Row
+    verdict: str
+
+    @property
+    def is_suspect(self) -> bool:
+        """Whether the median is much worse, but the runs vary too much to confirm that."""
+        loss = (self.after.median - self.before.median) * (1 if self.after.better == "less" else -1)
+        return self.verdict == "noise" and loss > SUSPECT_CHANGE * abs(self.before.median)
+
+    @property
+    def needs_more_runs(self) -> bool:
+        if self.verdict in {"better", "worse"}:
+            return chance(self.before.samples, self.after.samples) >= CONFIRMED
+        return self.is_suspect or self.verdict == "too few runs"
 
 
 def depends_on_wall_time(row: Row) -> bool:
     return row.unit not in AMOUNTS and "processor time" not in f"{row.name} {row.chart}".lower()
+
+
+def compare_rows(before: Result, after: Result) -> list[RowChange]:
+    """Compares the rows that both results have."""
+    old, new = _rows_by_key(before, after), _rows_by_key(after, before)
+    was_busy = busy.warning(before.machine) or busy.warning(after.machine)
+    return [
+        RowChange(
+            old[key],
+            row,
+            "machine busy" if was_busy and depends_on_wall_time(row) else verdict(old[key], row),
+        )
+        for key, row in new.items()
+        if key in old
+    ]
+
+
+def _rows_by_key(result: Result, other: Result) -> dict[tuple[str, str], Row]:
+    """Returns the rows of ``result``, with zeros for the counters that only ``other`` has."""
+    rows = {(row.name, row.unit): row for row in result.rows}
+    runs = max((len(row.samples) for row in result.rows if row.unit == COUNTER), default=0)
+    for row in other.rows:
+        if runs and row.unit == COUNTER:
+            rows.setdefault((row.name, row.unit), replace(row, samples=[0.0] * runs))
+    return rows
+
+
+def _rows_only_in(result: Result, other: Result) -> list[str]:
+    return sorted(name for name, _ in _rows_by_key(result, other).keys() - _rows_by_key(other, result).keys())
 
 
 def compare(before: Result, after: Result) -> Result:
@@ -68,32 +125,28 @@ def compare(before: Result, after: Result) -> Result:
         raise CommandError(
             f"these are results of different benchmarks: {before.benchmark} and {after.benchmark}"
         )
-    old, new = ({(row.name, row.unit): row for row in result.rows} for result in (before, after))
-    pairs = [(old[key], row) for key, row in new.items() if key in old]
-    if not pairs:
+    changes = compare_rows(before, after)
+    if not changes:
         raise CommandError("the results have no row in common; run the benchmark twice with the same options")
     rows, summary = [], [["", "before", "after", "unit", "change", "verdict"]]
-    warnings = busy.warning(before.machine) + busy.warning(after.machine)
-    for first, second in pairs:
+    for first, second, outcome in changes:
         change = f"{100 * (second.median - first.median) / abs(first.median):+.1f} %" if first.median else ""
         summary.append(
-            [
-                second.name,
-                figure(first.median),
-                figure(second.median),
-                second.unit,
-                change,
-                "machine busy" if warnings and depends_on_wall_time(second) else verdict(first, second),
-            ]
+            [second.name, figure(first.median), figure(second.median), second.unit, change, outcome]
         )
         rows.append(replace(second, name=f"{second.name}, before", samples=first.samples, side=1))
         rows.append(replace(second, name=f"{second.name}, after", side=0))
-    notes = [*dict.fromkeys(before.notes + after.notes + warnings), *_differences(before, after)]
-    for side, alone in (("first", old.keys() - new.keys()), ("second", new.keys() - old.keys())):
+    warnings = [note for result in (before, after) for note in busy.warning(result.machine)]
+    notes = list(dict.fromkeys(before.notes + after.notes + warnings))
+    for key, (old, new) in _differences(before, after).items():
+        notes.append(f"The results differ in {key}: {_as_words(old)} and {_as_words(new)}.")
+    for side, alone in (("first", _rows_only_in(before, after)), ("second", _rows_only_in(after, before))):
         if alone:
-            notes.append(f"Only the {side} result has: {'; '.join(sorted(name for name, _ in alone))}.")
-    if any(line[-1] == "too few runs" for line in summary):
+            notes.append(f"Only the {side} result has: {'; '.join(alone)}.")
+    if any(each.verdict == "too few runs" for each in changes):
         notes.append("To tell a change from noise, a row needs about four runs on each side.")
+    if suspects := [each.after.name for each in changes if each.is_suspect and not each.after.is_detail]:
+        notes.append(f"These rows may be worse, but their runs vary too much to tell: {'; '.join(suspects)}.")
     return replace(
         after,
         description=f"{after.description} {METHOD}",
@@ -104,14 +157,33 @@ def compare(before: Result, after: Result) -> Result:
     )
 
 
-def _differences(before: Result, after: Result) -> list[str]:
-    """Returns the differences that make two results hard to compare."""
+def find_regressions(before: Result, after: Result) -> tuple[list[str], list[str]]:
+    """Returns the names of the rows that are worse, and what has no verdict, with the reasons."""
+    changes = [each for each in compare_rows(before, after) if not each.after.is_detail]
+    unchecked = [
+        f"{each.after.name} ({'its runs vary too much' if each.is_suspect else each.verdict})"
+        for each in changes
+        if each.is_suspect or each.verdict not in {"better", "worse", "noise"}
+    ]
+    alone = _rows_only_in(before, after) + _rows_only_in(after, before)
+    unchecked += [f"{name} (only one result has it)" for name in alone]
+    if keys := _differences(before, after).keys() & after.settings.keys() - {"command"}:
+        unchecked.append(f"all rows (the options differ in {', '.join(sorted(keys))})")
+    return [each.after.name for each in changes if each.verdict == "worse"], unchecked
+
+
+def _as_words(value: object) -> str:
+    return repr(shlex.join(map(str, value))) if isinstance(value, list) else str(value)
+
+
+def _differences(before: Result, after: Result) -> dict[str, tuple[object, object]]:
+    """Returns both values of each setting and fact of the machine in which the results differ."""
     old, new = before.settings | before.machine, after.settings | after.machine
-    return [
-        f"The results differ in {key}: {old[key]} and {value}."
+    return {
+        key: (old[key], value)
         for key, value in new.items()
         if key not in {"busy", "load", "runs", "rounds"} and old.get(key, value) != value
-    ]
+    }
 
 
 def merged(results: list[Result]) -> Result:
@@ -119,6 +191,9 @@ def merged(results: list[Result]) -> Result:
     rows: dict[tuple[str, str], Row] = {}
     for row in (row for result in results for row in result.rows):
         rows.setdefault((row.name, row.unit), replace(row, samples=[])).samples.append(row.median)
+    for row in rows.values():
+        if row.unit == COUNTER:
+            row.samples += [0.0] * (len(results) - len(row.samples))
     machine = max((result.machine for result in results), key=busy.share_of)
     notes = [note for result in results for note in result.notes if note not in busy.warning(result.machine)]
     notes = [*dict.fromkeys(notes), *busy.warning(machine)]

@@ -31,6 +31,7 @@ from benchmarks.results import Result, Row, Timeline
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
+FAIL_IF_WORSE_HELP = "exit with status 1 if a compared row is worse, or else with 3 if one has no verdict"
 
 
 class BenchmarkError(Exception):
@@ -42,6 +43,8 @@ class Report:
 
     def __init__(self, result: Result) -> None:
         self.result = result
+        self.orphan_seconds = 0.0
+        """The CPU time of descendants that were killed with their parents. It is not the load of other programs."""
         self._began = time.monotonic()
 
     def row(self, name: str, unit: str, **fields: Any) -> Row:
@@ -125,9 +128,16 @@ class Parser(argparse.ArgumentParser):
         self.exit(2, f"Error: {message}\nTry '{self.prog} --help' for help.\n")
 
 
-def common_options() -> Parser:
-    """Returns a parser for the options that all benchmarks share, which `command.py` implements."""
+def common_options(name: str = "") -> Parser:
+    """Returns a parser for the options that `command.py` implements, with the help for the benchmark ``name``."""
     parser = Parser(prog="kube bench", add_help=False, allow_abbrev=False)
+    parser.add_argument(
+        "--baseline",
+        metavar="COMMAND",
+        help="compare with this other version of the operator, in alternating runs; quote it if it has arguments"
+        if name == "operator"
+        else argparse.SUPPRESS,
+    )
     group = parser.add_argument_group("options of every benchmark")
     group.add_argument(
         "--results",
@@ -146,8 +156,13 @@ def common_options() -> Parser:
         help="compare with the kube-actors of this virtual environment or checkout, in alternating runs",
     )
     group.add_argument(
-        "--turns", type=positive, metavar="N", help="alternating runs per side with --against [5]"
+        "--turns",
+        type=positive,
+        metavar="N",
+        help="alternating runs per side [5"
+        + (", and up to 15 with --baseline if a verdict needs them]" if name == "operator" else "]"),
     )
+    group.add_argument("--fail-if-worse", action="store_true", help=FAIL_IF_WORSE_HELP)
     return parser
 
 
@@ -157,7 +172,7 @@ def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Names
         usage="%(prog)s [OPTIONS]",
         description=module.__doc__,
         epilog=f"Method: {module.DESCRIPTION}",
-        parents=[common_options()],
+        parents=[common_options(name)],
         allow_abbrev=False,
     )
     module.add_options(parser)
@@ -204,14 +219,14 @@ def measure(name: str, arguments: list[str]) -> Result:
         packages=dict(_versions()),
         rows=[],
     )
-    meter = busy.Meter()
+    meter, report = busy.Meter(), Report(result)
     try:
-        module.run(Report(result), options)
+        module.run(report, options)
     finally:
         if sys.stderr.isatty():
             print(file=sys.stderr)
     result.rows = [row for row in result.rows if row.samples]
-    result.machine["busy"] = meter.share()
+    result.machine["busy"] = meter.share(report.orphan_seconds)
     result.notes += busy.warning(result.machine)
     return result
 

@@ -1,6 +1,7 @@
 """Measure your own operator: how fast it makes objects ready, and what that costs.
 
 Example: kube bench operator --setup config/crd --object sample.yaml --count 10000 --until Ready -- ./manager
+To compare it with an earlier version, add: --baseline ./old/manager
 """
 
 import asyncio
@@ -176,6 +177,7 @@ async def measure(report: Report, options: Namespace, sample: Mapping[str, Any],
         await operator.start()
         try:
             await load(report, options, sample, checked, cluster, operator=operator, observer=observer)
+            report.orphan_seconds += processor_seconds(operator.pids()[1:])
         finally:
             await operator.stop()
 
@@ -242,9 +244,8 @@ async def load(
         options.count / (observer.last_ready - began)
     )
     for rank in (50, 90, 99, 100):
-        row = report.row(
-            f"time until ready, {'max' if rank == 100 else f'p{rank}'}", "ms", chart="Time until ready"
-        )
+        name = f"time until ready, {'max' if rank == 100 else f'p{rank}'}"
+        row = report.row(name, "ms", chart="Time until ready", is_detail=rank == 100)
         row.samples.append(percentile(observer.latencies, rank) * 1e3)
     report.row("operator: peak memory", "MB").samples.append(
         sum(megabytes(pid, "VmHWM") for pid in operator.pids())
@@ -252,7 +253,7 @@ async def load(
     report.row("operator: processor time for each object", "ms", chart="Processor time").samples.append(
         used / options.count * 1e3
     )
-    report.row("cluster: load", "% of a core").samples.append(100 * share)
+    report.row("cluster: load", "% of a core", is_detail=True).samples.append(100 * share)
     add_requests(report, observer, options.count)
 
 
@@ -260,7 +261,10 @@ def add_requests(report: Report, observer: Observer, objects: int) -> None:
     """A request that occurs in only some runs counts as 0 in the other runs."""
     counts = {"all": observer.requests.total(), "failed": observer.failed}
     counts |= {" ".join(key): number for key, number in observer.requests.most_common()}
-    rows = [report.row(f"requests: {name}", "per object", chart="Requests") for name in counts]
+    rows = [
+        report.row(f"requests: {name}", "per object", chart="Requests", is_detail=name != "all")
+        for name in counts
+    ]
     runs = len(rows[0].samples)
     for row in report.result.rows:
         if row.chart == "Requests":

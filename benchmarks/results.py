@@ -20,6 +20,8 @@ class Row(Struct):
     """The title of the row's chart. Rows with the same title and unit share a scale."""
     side: int = 0
     """Selects the row's colour in a chart that compares two sides."""
+    is_detail: bool = False
+    """The row only explains the others, so a change in it is neither better nor worse."""
 
     @property
     def median(self) -> float:

@@ -14,7 +14,7 @@ import click
 import msgspec
 import pytest
 
-from benchmarks import busy, command, compare, harness, loops, page, versus
+from benchmarks import busy, command, compare, harness, page, versus
 from benchmarks.apiserver.kubeconfig import is_loopback
 from benchmarks.apiserver.load import Sample
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
@@ -34,7 +34,12 @@ def in_a_folder_of_its_own(tmp_path, monkeypatch):
 
 
 def options(name, arguments):
-    return harness.parse(name, harness.load(name), arguments.split())
+    try:
+        module = harness.load(name)
+    except BenchmarkError:
+        pytest.importorskip("uvloop")  # Windows has none
+        raise
+    return harness.parse(name, module, arguments.split())
 
 
 def saved(name, *rows, **fields):
@@ -255,6 +260,9 @@ def test_versus_says_what_to_install_and_prefers_the_etcd_beside_kubernetes(tmp_
 
 
 def test_embedded_clusters_are_measured_with_the_collector_of_kube_up():
+    pytest.importorskip("uvloop")
+    from benchmarks import loops
+
     assert loops.GC_THRESHOLDS == GC_THRESHOLDS
 
 

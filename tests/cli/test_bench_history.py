@@ -1,0 +1,194 @@
+"""``kube bench`` keeps every result, and compares runs and versions of an operator."""
+
+import itertools
+import json
+import shlex
+import sys
+from pathlib import Path
+
+import click
+import msgspec
+import pytest
+
+from benchmarks import command, compare, turns
+from benchmarks.results import Result, Row
+from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, operator_arguments, saved
+from tests.e2e.harness import kube
+
+RESULTS = Path("benchmarks/results")
+SLOWER = [2 * each for each in QUIET]
+OPERATORS = ["operator", "--object", "o.yaml", "--baseline", "'./old one' -v", "--", "./new"]
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder_of_its_own(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def measured(monkeypatch):
+    """Replaces the measurements by their sequence numbers, and returns the arguments of each."""
+    calls = []
+
+    def measure(_python, name, arguments):
+        calls.append(arguments)
+        if arguments[-1:] == ["./crashes"] and len(calls) > 4:
+            sys.exit(1)
+        return Result(benchmark=name, rows=[Row("x", "ms", [float(len(calls))])])
+
+    monkeypatch.setattr(command, "measure", measure)
+    return calls
+
+
+def history():
+    return [compare.read(path).rows[0].samples for path in sorted((RESULTS / "history").iterdir())]
+
+
+def exit_status(*arguments):
+    try:
+        command.main(list(arguments))
+    except SystemExit as ending:
+        return ending.code
+    return 0
+
+
+@pytest.mark.usefixtures("measured")
+def test_every_run_keeps_its_file_and_so_does_a_result_of_an_earlier_release():
+    RESULTS.mkdir(parents=True)
+    saved(RESULTS / "store-raft.json", Row("x", "ms", [0.5]), benchmark="store/raft")
+    for _ in range(3):
+        command.main(["store/raft"])
+    assert history() == [[0.5], [1], [2], [3]]
+    assert compare.read(RESULTS / "store-raft.json").rows[0].samples == [3]
+
+
+@pytest.mark.usefixtures("measured")
+def test_a_result_is_saved_even_if_it_cannot_be_printed(monkeypatch):
+    def show(*_):
+        raise BrokenPipeError
+
+    monkeypatch.setattr(command, "show", show)
+    with pytest.raises(BrokenPipeError):
+        command.main(["store/raft"])
+    assert history() == [[1]]
+
+
+@pytest.mark.usefixtures("measured")
+def test_compare_takes_the_last_two_runs_of_the_latest_benchmark(capsys):
+    with pytest.raises(click.ClickException, match="has no runs: run a benchmark twice"):
+        command.main(["compare"])
+    for name in ("store/raft", "store/raft", "store/puts"):
+        command.main([name])
+    with pytest.raises(click.ClickException, match=r"store-puts\.json is the only run"):
+        command.main(["compare"])
+    command.main(["store/raft"])
+    capsys.readouterr()
+    command.main(["compare", "-o", "json"])
+    assert json.loads(capsys.readouterr().out)["summary"][1][:3] == ["x", "2", "4"]
+
+
+def test_two_operators_alternate_and_share_one_report(measured):
+    command.main(["--turns", "3", *OPERATORS])
+    old, new = (["--object", "o.yaml", "--", *each] for each in (["./old one", "-v"], ["./new"]))
+    assert measured == [old, new, new, old, old, new]
+    assert history() == [[1, 4, 5], [2, 3, 6]]
+    assert all(f"x, {side}" in (RESULTS / "operator.html").read_text() for side in ("before", "after"))
+
+
+@pytest.mark.usefixtures("measured")
+def test_the_completed_turns_are_saved_if_a_later_one_fails():
+    assert exit_status(*OPERATORS[:-1], "./crashes") == 1
+    assert history() == [[1, 4], [2, 3]]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("store/raft --baseline old", "only be used with kube bench operator"),
+        ("store/raft --fail-if-worse", "only be used with --against or --baseline"),
+        ("operator --baseline old", "name both versions"),
+        ("operator --baseline 'old -- new", "No closing quotation"),
+    ],
+)
+def test_a_comparison_needs_two_versions(arguments, message):
+    with pytest.raises(click.UsageError, match=message):
+        command.main(arguments.split())
+
+
+@pytest.mark.parametrize(
+    ("rows", "fields", "status", "message"),
+    [
+        ([Row("x", "ms", QUIET)], {}, 0, ""),
+        ([Row("x", "ms", [each / 2 for each in QUIET])], {}, 0, ""),
+        ([Row("x", "ms", SLOWER, is_detail=True)], {}, 0, ""),
+        ([Row("x", "ms", SLOWER)], {}, 1, "Worse in b: x"),
+        ([Row("x", "ms", SLOWER), Row("y", "ms", QUIET)], {}, 1, "No verdict in b: y"),
+        ([Row("x", "ms", [10.0])], {}, 3, "x (too few runs)"),
+        ([Row("x", "ms", [8.0, 14.0, 12.0, 9.0, 13.0])], {}, 3, "x (its runs vary too much)"),
+        ([Row("x", "ms", QUIET)], {"machine": {"busy": 0.5}}, 3, "x (machine busy)"),
+        ([Row("x", "ms", QUIET), Row("y", "ms", QUIET)], {}, 3, "y (only one result has it)"),
+        ([Row("x", "ms", QUIET)], {"settings": {"count": 2}}, 3, "the options differ in count"),
+    ],
+)
+def test_the_exit_status_is_the_verdict_if_that_is_asked_for(rows, fields, status, message, capsys):
+    files = saved("a", Row("x", "ms", QUIET), settings={"count": 1}), saved("b", *rows, **fields)
+    assert exit_status("compare", *files) == 0
+    assert exit_status("compare", *files, "--fail-if-worse") == status
+    assert message in capsys.readouterr().err
+
+
+def test_a_request_that_a_run_did_not_make_counts_as_zero():
+    without = Result(benchmark="b", rows=[Row("all", "per object", [1.0])])
+    with_it = msgspec.structs.replace(without, rows=[*without.rows, Row("patch", "per object", [1.0])])
+    changes = compare.compare_rows(compare.merged([without] * 5), compare.merged([with_it] * 4 + [without]))
+    assert (changes[1].before.samples, changes[1].after.samples) == ([0] * 5, [1, 1, 1, 1, 0])
+
+
+@pytest.mark.parametrize(
+    ("after", "busy", "count", "verdict"),
+    [
+        (QUIET, [0], 5, "noise"),
+        (SLOWER, [0], 7, "worse"),
+        ([5.0, 20.0, 20.0, 5.0, 20.0], [0], 15, "noise"),
+        (QUIET, [0.5, 0, 0], 8, "noise"),
+        (QUIET, [0.5], 5, "machine busy"),
+    ],
+)
+def test_turns_are_repeated_while_that_can_give_a_verdict(after, busy, count, verdict):
+    done = []
+    for old, new, share in zip(*map(itertools.cycle, (QUIET, after, busy)), strict=True):
+        if not turns.needs_another_turn(done):
+            break
+        done.append(
+            tuple(
+                Result(benchmark="b", rows=[Row("x", "ms", [each])], machine={"busy": share})
+                for each in (old, new)
+            )
+        )
+    assert (len(done), compare.compare_rows(*turns.merge_turns(done))[0].verdict) == (count, verdict)
+
+
+def test_the_help_says_how_to_compare_schedulers(capsys):
+    command.main(["--help"])
+    assert "kube simulate --scheduler-config" in capsys.readouterr().out
+
+
+@LINUX
+@pytest.mark.long
+def test_two_real_operators_are_compared(tmp_path):
+    old = [sys.executable, str(EXAMPLE / "sites.py")]
+    ballast = (
+        "import runpy, sys; ballast = b'x' * (100 << 20); runpy.run_path(sys.argv[1], run_name='__main__')"
+    )
+    options = ["--until", "status.pages=2", "--baseline", shlex.join(old), "--turns", "1", "--fail-if-worse"]
+    running = kube(
+        tmp_path, "bench", "operator", *operator_arguments(*options, "--", old[0], "-c", ballast, old[1])
+    )
+    output = running.communicate(timeout=240)[0]
+    assert running.returncode == 3, output
+    assert "operator: peak memory (too few runs)" in output
+    before, after = (
+        {row.name: row.median for row in compare.read(RESULTS / name).rows}["operator: peak memory"]
+        for name in ("operator-before.json", "operator.json")
+    )
+    assert after - before > 90
