@@ -9,7 +9,6 @@ import gzip
 import io
 import json
 import os
-import resource
 import subprocess
 import sys
 import tarfile
@@ -395,6 +394,8 @@ def _report(name: str, problem: str) -> None:
 
 
 def main(which: str) -> None:
+    import resource  # Windows has none, and imports this module when it collects the tests
+
     resource.setrlimit(resource.RLIMIT_AS, (_MAX_MAPPED, _MAX_MAPPED))
     resource.setrlimit(resource.RLIMIT_CPU, (_MAX_SECONDS, _MAX_SECONDS))
     if which == "server":

@@ -11,7 +11,6 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
 from http import HTTPStatus
 
 import pytest
-import uvloop
 
 from kube import Cluster
 from kube.actors.runtime.system import ActorSystem
@@ -150,8 +149,13 @@ async def reset(port: int, sent: bytes, iterations: int, tls: ssl.SSLContext | N
             await asyncio.sleep(0)
 
 
+def new_uvloop() -> asyncio.AbstractEventLoop:
+    loop: asyncio.AbstractEventLoop = pytest.importorskip("uvloop").new_event_loop()
+    return loop
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
+@pytest.mark.parametrize("loop", [asyncio.new_event_loop, new_uvloop], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize(
     "served", [published_port, passage, pages, dns, etcd, pytest.param(api_server, marks=pytest.mark.long)]
 )

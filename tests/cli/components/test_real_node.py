@@ -1,6 +1,11 @@
 """A node that joins finds out which addresses belong to the cluster's pods."""
 
+import sys
+
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.cli.components.real_node import guess_cluster_cidr
 

@@ -1,8 +1,12 @@
 """Each field of kind's configuration is honoured, reported or refused by name."""
 
+import sys
 from typing import Any
 
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.cli.kind.config import CONTROL_PLANE, build_cluster_settings, read

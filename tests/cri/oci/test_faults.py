@@ -3,8 +3,12 @@
 import os
 import signal
 import subprocess
+import sys
 
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.oci import container as life

@@ -2,9 +2,13 @@
 
 import asyncio
 import re
+import sys
 
 import pytest
 from msgspec.structs import replace
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.cri.interface import (
     ContainerState,

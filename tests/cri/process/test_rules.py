@@ -1,6 +1,11 @@
 """What the host decides about a container of the runtime ``process``, and what the pod decides."""
 
+import sys
+
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.oci.host_files import find_disk_mount_points

@@ -1,8 +1,12 @@
 """What only nftables can do, by real connections between namespaces."""
 
 import asyncio
+import sys
 
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.proxier import NftablesProxier

@@ -5,11 +5,15 @@ import json
 import os
 import secrets
 import stat
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube import Cluster
 from kube.actors.node.container_node import ContainerNode

@@ -1,9 +1,13 @@
 """Containers see later mounts of their node, and make mounts for it, as ``mountPropagation`` says."""
 
 import json
+import sys
 from pathlib import Path
 
 import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube import Cluster
 from kube.actors.node.container_node import ContainerNode

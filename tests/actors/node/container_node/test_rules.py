@@ -1,9 +1,15 @@
 """The kubelet's rules for the volumes, variables and devices of real pods."""
 
 import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
+
+import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube import Cluster
 from kube.api.helpers.pods import is_pod_ready

@@ -4,7 +4,13 @@ import asyncio
 import json
 import re
 import ssl
+import sys
 from pathlib import Path
+
+import pytest
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube import Cluster
 from kube.actors.node.container_node import ContainerNode
