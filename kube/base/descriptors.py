@@ -23,10 +23,11 @@ if sys.platform == "win32":
         """Returns False, because Windows has no open file limit."""
         return False
 else:
-    import resource
 
     def raise_open_file_limit() -> None:
         """Raises the soft limit on open files as high as the system allows."""
+        import resource  # noqa: PLC0415  # lazy import: every cluster imports this module, also where that one is missing
+
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         # macOS reports no hard limit, but rejects values above kern.maxfilesperproc.
         wanted = _FALLBACK_OPEN_FILE_LIMIT if hard == resource.RLIM_INFINITY else hard
@@ -41,6 +42,8 @@ else:
         """Returns whether the process has almost run out of file descriptors. The OS always allocates the
         lowest free descriptor, so opening a file shows how many are in use.
         """
+        import resource  # noqa: PLC0415  # see above
+
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         if limit == resource.RLIM_INFINITY:
             return False
