@@ -85,8 +85,10 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     """A list to which ``Transport.call`` adds the server's warnings."""
 
 
-class ObjectList(Struct, Generic[T], frozen=True):
-    """A list of objects with the resource version from which a watch can continue."""
+class ObjectList(Struct, Generic[T], frozen=True, dict=True):
+    """A list of objects with the resource version from which a watch can continue. A notebook shows the result
+    of ``Client.list`` as kubectl's table.
+    """
 
     items: tuple[T, ...]
     """The objects in this page of the list."""

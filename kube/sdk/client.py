@@ -25,7 +25,7 @@ from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import Request, Transport
+from kube.client.interface import ObjectList, Request, RequestOptions, Transport, Verb
 from kube.client.kinds import Kind, T
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
@@ -117,6 +117,26 @@ class Client(ObjectClient):
         config = path if isinstance(path, Kubeconfig) else kubeconfig.load(path)
         connection = config.checked_connection(context)
         return cls(HTTPTransport(connection), resources=resources, namespace=connection.namespace)
+
+    async def _send_collection_request(
+        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
+    ) -> ObjectList[Any]:
+        resource = await self.discover(kind)
+        listed = await super()._send_collection_request(verb, resource, namespace, options)
+        items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
+
+        def display(**_: object) -> dict[str, str]:
+            from kube.sdk.notebook import display_as_table  # noqa: PLC0415  # lazy import: only IPython calls this
+
+            has_namespaces = resource.namespaced and not namespace
+            return display_as_table(
+                items, resource, now, has_namespaces=has_namespaces, has_more_pages=has_more_pages
+            )
+
+        # IPython looks for this method. It is set on the list, because only the client knows the columns of a
+        # custom resource and the cluster's time, and as fields they would affect the equality of lists.
+        vars(listed)["_repr_mimebundle_"] = display
+        return listed
 
     async def learn_custom_resources(self) -> None:
         """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
