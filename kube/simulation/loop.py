@@ -5,9 +5,12 @@ Using sockets, threads or subprocesses raises an error, so a run depends only on
 
 import asyncio
 import itertools
+import signal
 import sys
+import threading
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from contextvars import Context, copy_context
 from heapq import heapify, heappop, heappush
 from typing import Any, NoReturn, TypeVar, TypeVarTuple, Unpack
@@ -21,6 +24,8 @@ RESOLUTION = 1e-9
 MINUTE = 60.0
 MIN_CANCELLATIONS = 100
 """The number of cancelled timers below which compacting the heap is not worthwhile."""
+_CTRL_C_POLL_SECONDS = 0.1
+"""On Windows, Ctrl-C does not interrupt a wait."""
 
 
 class UnsupportedIOError(NotImplementedError):
@@ -227,9 +232,77 @@ for _name in UNSUPPORTED_METHODS:
 
 def run(main: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine to completion on a new virtual-time loop and cancels the remaining tasks, like
-    ``asyncio.run``.
+    ``asyncio.run``. Unlike that, it also works where an event loop is running, as in a Jupyter cell, and blocks
+    that loop until it returns.
 
     Raises DeadlockError if no callback is ready and no timer is pending.
     """
-    with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
+    return run_on_loop(main, VirtualTimeLoop())
+
+
+def run_on_loop(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
+    """Like ``run``, on the given loop, which is closed afterwards."""
+    if asyncio._get_running_loop() is not None:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
+        return _run_in_thread(main, loop)
+    with asyncio.Runner(loop_factory=lambda: loop) as runner:
         return runner.run(main)
+
+
+def _run_in_thread(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
+    """Runs the loop in a new thread, because a thread can run only one. As in ``asyncio.run``, the first Ctrl-C
+    cancels ``main``, and the second stops waiting for it.
+    """
+    task, ended = loop.create_task(main), threading.Event()
+    errors: list[BaseException] = []
+    is_interrupted = False
+
+    def run_loop() -> None:
+        try:
+            with asyncio.Runner(loop_factory=lambda: loop):
+                loop.run_until_complete(task)
+        except BaseException as error:  # noqa: BLE001  # re-raised in the caller's thread
+            errors.append(error)
+        finally:
+            ended.set()
+
+    def interrupt(*_: object) -> None:
+        nonlocal is_interrupted
+        if is_interrupted:
+            raise KeyboardInterrupt
+        is_interrupted = True
+        loop.call_soon(task.cancel)  # this loop never sleeps, so it needs no wake-up from this thread
+
+    thread = threading.Thread(
+        target=copy_context().run, args=(run_loop,), name="kube simulation", daemon=True
+    )
+    with _handle_ctrl_c(interrupt):
+        try:
+            thread.start()
+            while not ended.wait(_CTRL_C_POLL_SECONDS):
+                pass
+        except BaseException:  # the second Ctrl-C, or a test's timeout
+            loop.call_soon(sys.exit)
+            raise
+    thread.join()
+    if errors and is_interrupted and isinstance(errors[0], asyncio.CancelledError):
+        raise KeyboardInterrupt
+    if errors:
+        raise errors.pop()
+    return task.result()
+
+
+@contextmanager
+def _handle_ctrl_c(interrupt: Callable[..., None]) -> Iterator[None]:
+    """Replaces the handler of Ctrl-C during the block, if this thread gets that signal. The handlers of
+    ``asyncio.run`` and of a Jupyter cell with ``await`` would only leave a callback for their loop, which is blocked.
+    """
+    if threading.current_thread() is not threading.main_thread() or not callable(
+        signal.getsignal(signal.SIGINT)
+    ):
+        yield
+        return
+    handler = signal.signal(signal.SIGINT, interrupt)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, handler)

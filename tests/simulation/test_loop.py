@@ -1,6 +1,7 @@
 """The loop's virtual time, and its refusal to reach the outside world."""
 
 import asyncio
+import signal
 import threading
 
 import pytest
@@ -125,3 +126,50 @@ def test_a_python_without_the_private_parts_of_asyncio_is_refused(monkeypatch, o
     monkeypatch.delattr(owner, name)
     with pytest.raises(RuntimeError, match=f"lacks: {name}. Use an older Python"):
         VirtualTimeLoop()
+
+
+def test_a_run_works_inside_a_running_loop_as_in_a_notebook() -> None:
+    async def sleep(error: Exception | None = None) -> float:
+        await asyncio.sleep(3600)
+        if error is not None:
+            raise error
+        return asyncio.get_running_loop().time()
+
+    async def cell() -> float:
+        with pytest.raises(LookupError, match="from the simulation"):
+            loop.run(sleep(LookupError("from the simulation")))
+        with pytest.raises(DeadlockError):
+            loop.run(asyncio.Event().wait())
+        return loop.run(sleep())
+
+    assert asyncio.run(cell()) == 3600
+
+
+@pytest.mark.parametrize("is_handled", [False, True])
+def test_ctrl_c_cancels_a_run_inside_a_running_loop(is_handled: bool) -> None:
+    async def run_forever() -> str:
+        signal.raise_signal(signal.SIGINT)
+        try:
+            while True:  # noqa: ASYNC110  # a simulation that never ends
+                await asyncio.sleep(60)
+        except asyncio.CancelledError:
+            steps.append("cancelled")
+            if not is_handled:
+                raise
+        return "partial result"
+
+    async def cell() -> None:
+        handler = signal.getsignal(signal.SIGINT)
+        try:
+            steps.append(loop.run(run_forever()))
+        except KeyboardInterrupt:
+            steps.append("KeyboardInterrupt")
+        assert signal.getsignal(signal.SIGINT) is handler
+
+    steps: list[str] = []
+    original = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores SIGINT
+    try:
+        asyncio.run(cell())
+    finally:
+        signal.signal(signal.SIGINT, original)
+    assert steps == ["cancelled", "partial result" if is_handled else "KeyboardInterrupt"]

@@ -19,7 +19,7 @@ from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
-from kube.simulation.loop import VirtualTimeLoop
+from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 from kube.simulation.scenario.expectations import check_expectations
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
@@ -77,8 +77,8 @@ def simulate(
 ) -> Result:
     """Runs a scenario file in virtual time on a new event loop. ``seed`` overrides the seed in the file.
 
-    With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. If an event loop
-    is already running, call this function from another thread. Raises ConfigFileError.
+    With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. It also works in
+    a Jupyter cell: an event loop that is already running is blocked meanwhile. Raises ConfigFileError.
     """
     require_non_async_function("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
@@ -86,8 +86,7 @@ def simulate(
 
 
 def run_in_virtual_time(run: "ScenarioRun") -> Result:
-    with asyncio.Runner(loop_factory=_create_loop) as runner:
-        return runner.run(run.run_scenario())
+    return run_on_loop(run.run_scenario(), _create_loop())
 
 
 def _create_loop() -> VirtualTimeLoop:
