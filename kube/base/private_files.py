@@ -1,7 +1,47 @@
 """Files with keys or other secrets."""
 
+import errno
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
+
+_SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108  # only a private directory is created there
+_LEAST_FREE_BYTES: Final = 1 << 20
+
+
+def is_disk_full_error(error: BaseException | None) -> bool:
+    return isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
+
+
+@contextmanager
+def private_temporary_directory() -> Iterator[Path]:
+    """Yields a directory for a few small files, which only its owner can read. On Linux, it is in memory if the
+    disk is full. Raises OSError.
+    """
+    import shutil  # noqa: PLC0415  # lazy import: it would slow down startup
+    import tempfile  # noqa: PLC0415  # lazy import: it would slow down startup
+
+    parent = _SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None
+    with suppress(OSError):  # gettempdir fails if it can write to none of its candidates
+        if shutil.disk_usage(tempfile.gettempdir()).free >= _LEAST_FREE_BYTES:
+            parent = None
+    folder, creator = tempfile.mkdtemp(prefix="kube-", dir=parent), os.getpid()
+    try:
+        yield Path(folder)
+    finally:
+        if os.getpid() == creator:  # a forked child must not remove its parent's files
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+def overwrite_owner_only_file(path: Path, data: bytes) -> None:
+    """Writes a file in place, which is not atomic, but reuses its blocks and so works on a full disk. Raises OSError."""
+    path.touch(mode=0o600)
+    path.chmod(0o600)
+    with path.open("r+b") as file:
+        file.write(data)
+        file.truncate()
 
 
 def write_owner_only_file(path: Path, data: bytes) -> None:

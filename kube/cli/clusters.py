@@ -18,6 +18,7 @@ from typing import Any, Final
 
 import click
 
+from kube.base.private_files import overwrite_owner_only_file
 from kube.base.processes import has_process_exited, unique_process_id
 from kube.base.table import format_table
 from kube.cli.errors import CommandError
@@ -28,6 +29,8 @@ HOME_KUBECONFIG: Final = Path("~/.kube/config")
 FOLDER: Final = Path("~/.kube/kube-actors")
 DEFAULT: Final = "default"
 INFO_FILE: Final = "cluster.json"
+SPARE_FILE: Final = "new"
+"""The info file while no cluster runs. It keeps its disk space, so that the next start works on a full disk."""
 STOP_TIMEOUT_SECONDS: Final = 30
 GUARD_LOCK_TIMEOUT_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
@@ -91,14 +94,19 @@ class NamedCluster:
     @contextlib.contextmanager
     def publish_in_cluster_list(self, facts: Facts) -> Iterator[None]:
         """Shows the cluster in ``kube list`` for the duration of the block. An unnamed cluster (only
-        --kubeconfig was given) is not listed.
+        --kubeconfig was given) is not listed. Raises CommandError.
         """
         if self._lock is None:
             yield
             return
-        new = self.directory / "new"
-        new.write_text(json.dumps({**facts, "process": unique_process_id()}))
-        new.replace(self.directory / INFO_FILE)  # atomic, so that readers never see a partial file
+        new = self.directory / SPARE_FILE
+        try:
+            overwrite_owner_only_file(new, json.dumps({**facts, "process": unique_process_id()}).encode())
+            new.replace(self.directory / INFO_FILE)  # atomic, so that readers never see a partial file
+        except OSError as error:
+            raise CommandError(
+                f"cannot write {new}: {error.strerror}; with --kubeconfig FILE the cluster needs no name"
+            ) from None
         try:
             yield
         finally:
@@ -106,7 +114,8 @@ class NamedCluster:
 
     def unregister(self) -> None:
         """Remove the cluster of this name from ``kube list``."""
-        (self.directory / INFO_FILE).unlink(missing_ok=True)
+        with contextlib.suppress(FileNotFoundError):
+            (self.directory / INFO_FILE).replace(self.directory / SPARE_FILE)
 
     def read_info(self) -> Facts | None:
         """Returns the contents of the cluster's info file, or None if there is none. The file exists while

@@ -5,6 +5,7 @@ A control plane that restarts with the same host and listen address gets its old
 
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from itertools import count
 from typing import Final
 
@@ -15,7 +16,7 @@ from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.clock import Clock
 from kube.base.processes import has_process_exited
-from kube.store.errors import CorruptError, LeaseNotFoundError
+from kube.store.errors import CorruptError, LeaseNotFoundError, NoSpaceError
 from kube.store.kv import KeyValue, Store, prefix_end
 
 CONTROL_PLANES_KEY: Final = b"/kube-actors/control-planes"
@@ -112,9 +113,13 @@ class ControlPlaneRegistry:
 
         ``existing()`` returns the numbers of the existing Nodes. Raises StoreError and any error from
         ``existing``.
+
+        A full store does not stop a restart, because users need a running cluster to delete objects. The
+        earlier registration then stays in the store, and goes on reserving the nodes.
         """
         if self._session is not None:
-            await self._session.put_key(LIVENESS_KEY_PREFIX + new.identity.encode(), b"")
+            with suppress(NoSpaceError):
+                await self._session.put_key(LIVENESS_KEY_PREFIX + new.identity.encode(), b"")
         while True:
             found = await self._store.range(CONTROL_PLANES_KEY)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
@@ -126,9 +131,14 @@ class ControlPlaneRegistry:
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
             )
             revision = found.kvs[0].mod_revision if found.kvs else 0
-            result = await self._store.optimistic_put(
-                CONTROL_PLANES_KEY, msgspec.json.encode(entered), revision
-            )
+            try:
+                result = await self._store.optimistic_put(
+                    CONTROL_PLANES_KEY, msgspec.json.encode(entered), revision
+                )
+            except NoSpaceError:
+                if before is None and new.place != IN_STORE_PROCESS:
+                    raise
+                return entered[-1]
             if result.succeeded:
                 return entered[-1]
 

@@ -3,12 +3,13 @@ for any store.
 """
 
 import asyncio
+from contextlib import suppress
 from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.store.errors import LeaseNotFoundError, StoreError
+from kube.store.errors import LeaseNotFoundError, NoSpaceError, StoreError
 from kube.store.kv import Store
 
 TTL: Final = 15
@@ -29,13 +30,17 @@ class KeepAliveLeaseSession:
         self._log = get_logger(__name__)
 
     async def start(self) -> None:
-        """Raises StoreError."""
-        self._lease = (await self._store.grant(self.ttl)).id
+        """Raises StoreError. If the store is full, the lease is granted later, when there is space."""
+        with suppress(NoSpaceError):
+            self._lease = (await self._store.grant(self.ttl)).id
         self._tasks.start(self._keep_lease_alive(), name="keep alive")
 
     async def put_key(self, key: bytes, value: bytes) -> None:
         """Writes a key that exists until it is deleted or this process exits. Raises StoreError."""
         self._keys[key] = value
+        if not self._lease:
+            await self._recreate_lease()
+            return
         try:
             await self._store.put(key, value, self._lease)
         except LeaseNotFoundError:

@@ -21,7 +21,8 @@ from kube.apiserver.pki import (
     needs_renewal,
 )
 from kube.base.chance import SeededRandom
-from kube.store.errors import CorruptError
+from kube.base.logging import get_logger
+from kube.store.errors import CorruptError, NoSpaceError
 from kube.store.kv import KV, KeyValue
 
 KEYS: Final = {CLUSTER_CA_NAME: b"/kube-actors/pki/ca", FRONT_PROXY: b"/kube-actors/pki/front-proxy-ca"}
@@ -55,9 +56,22 @@ async def load_or_create_stored_ca(
         made, revision = stored.renew(), found.kvs[0].mod_revision
     else:
         made, revision = CertificateAuthority.create(now, rng, common_name), 0
-    result = await store.optimistic_put(key, encode_ca(made), revision)
-    # If another process stored a CA first, use that one.
-    return made if result.kv is None else _decode_ca(result.kv, rng)
+    other = await _store_key(store, key, encode_ca(made), revision)
+    return made if other is None else _decode_ca(other, rng)
+
+
+async def _store_key(store: KV, key: bytes, value: bytes, revision: int) -> KeyValue | None:
+    """Returns None if ``value`` is to be used, or the key that another process has stored first.
+
+    An existing cluster must start even if its store is full. It then uses the value only until it stops.
+    """
+    try:
+        return (await store.optimistic_put(key, value, revision)).kv
+    except NoSpaceError as error:
+        if key == KEY and not revision:  # the cluster is new, so it has nothing to read or delete
+            raise
+        get_logger(__name__).warning("a new key could not be stored", key=key.decode(), error=str(error))
+        return None
 
 
 def encode_ca(ca: CertificateAuthority) -> bytes:
@@ -72,10 +86,8 @@ async def load_or_create_token_key(store: KV, rng: SeededRandom) -> bytes:
     if found.kvs:
         return _validate_private_key(found.kvs[0])
     made = generate_token_signing_key(rng)
-    result = await store.optimistic_put(TOKEN_KEY, made, 0)
-    return (
-        made if result.kv is None else _validate_private_key(result.kv)
-    )  # if another process stored a key first, use that one
+    other = await _store_key(store, TOKEN_KEY, made, 0)
+    return made if other is None else _validate_private_key(other)
 
 
 def _validate_private_key(kv: KeyValue) -> bytes:

@@ -5,6 +5,7 @@ from typing import Final
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.coordination import stored_ca
 from kube.base.version import KUBERNETES_VERSIONS
+from kube.store.errors import NoSpaceError
 from kube.store.kv import KV
 
 KEY: Final = b"/kube-actors/kubernetes-version"
@@ -33,7 +34,16 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
 
 
 async def store_kubernetes_version(store: KV, version: str) -> None:
-    """Raises StoreError."""
+    """Raises StoreError, or ConfigurationError if the store is too full to record an upgrade."""
     found = (await store.range(KEY)).kvs
-    if (found[0].value.decode() if found else _VERSION_IF_UNRECORDED) != version:
-        await store.optimistic_put(KEY, version.encode(), found[0].mod_revision if found else 0)
+    stored = found[0].value.decode() if found else _VERSION_IF_UNRECORDED
+    if stored != version:
+        try:
+            await store.optimistic_put(KEY, version.encode(), found[0].mod_revision if found else 0)
+        except NoSpaceError as error:
+            if not found:
+                raise
+            raise ConfigurationError(
+                f"the store is too full to upgrade from Kubernetes {stored} to {version}: free some space, "
+                f"or start with {stored} and delete objects"
+            ) from error

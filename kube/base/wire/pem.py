@@ -7,10 +7,10 @@ around the blocks, or lack line breaks. A certificate may also be DER, as export
 import re
 import ssl
 from base64 import b64decode
-from pathlib import Path
 from typing import Final
 
 from kube.base import text
+from kube.base.private_files import private_temporary_directory
 
 BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.*?-----END \1-----", re.DOTALL)
 """Matches a PEM block in raw bytes and captures its type."""
@@ -113,10 +113,8 @@ def load_cert_chain_from_pem(context: ssl.SSLContext, certificate: bytes, key: b
     """Loads a certificate chain and its private key into a context. Raises PEMError."""
     chain = normalize_certificates(certificate) + normalize_private_key(key)
     # The ssl module can only load from a file, so write a temporary one that only its owner can read.
-    from tempfile import TemporaryDirectory  # noqa: PLC0415  # lazy import: tempfile would slow down startup
-
-    with TemporaryDirectory(prefix="kube-") as folder:
-        path = Path(folder) / "chain.pem"
+    with private_temporary_directory() as folder:
+        path = folder / "chain.pem"
         path.touch(mode=0o600)
         path.write_bytes(chain)
         try:

@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from kube.base.private_files import is_disk_full_error
 from kube.cli.clusters import NamedCluster, reserve_cluster_name, validate_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.cli.extra import require_etcd_dependencies
@@ -466,6 +467,8 @@ def _check_kubeconfig_writable(path: Path) -> None:
         probe.touch()
         probe.unlink(missing_ok=True)  # a concurrent kube up may have removed it
     except OSError as error:
+        if is_disk_full_error(error) and path.exists():
+            return  # the file can be overwritten in place
         raise CommandError(
             f"cannot write the kubeconfig {path}: {error.strerror}; name another file with --kubeconfig"
         ) from None

@@ -5,6 +5,8 @@ import errno
 import gc
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,6 +14,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
+from kube.base.private_files import is_disk_full_error
 from kube.cli.clusters import HOME_KUBECONFIG, Facts, NamedCluster
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
@@ -63,7 +66,8 @@ async def run_cluster_until_stopped(
 
             beside.append(show_status_line(running))
         with cluster.publish_in_cluster_list(facts):
-            print_ready_message(facts, path, as_json=as_json)
+            with _ignore_full_disk():
+                print_ready_message(facts, path, as_json=as_json)
             await run_until_stopped(stopped, running.wait(), *beside)
     finally:
         if page is not None:
@@ -144,7 +148,7 @@ def _write_kubeconfigs(
     that entry and makes it the current context. Raises CommandError.
     """
     try:
-        kubeconfig.write(path.expanduser(), config)
+        kubeconfig.write(path.expanduser(), config, in_place_if_full=True)
     except KubeconfigError as error:
         raise CommandError(f"{error}; name another file with --kubeconfig") from None
     outdated = f"the context {cluster.context} in {HOME_KUBECONFIG} is out of date"
@@ -153,11 +157,23 @@ def _write_kubeconfigs(
         if merge:
             kubeconfig.merge_into_kubeconfig_file(HOME_KUBECONFIG.expanduser(), config)
         elif not _update_home_kubeconfig_entry(config) and cluster.is_name_reserved:
-            warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
+            with _ignore_full_disk():
+                warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
     except KubeconfigError as error:
-        if merge:
+        if merge and not is_disk_full_error(error.__cause__):
             raise CommandError(str(error)) from None
-        warn([f"{outdated}: {error}. Then run: {remedy}"])
+        with _ignore_full_disk():
+            warn([f"{outdated}: {error}. Then run: {remedy}"])
+
+
+@contextmanager
+def _ignore_full_disk() -> Iterator[None]:
+    """The output may go to a file on a full disk. The cluster must run then too, so that objects can be deleted."""
+    try:
+        yield
+    except OSError as error:
+        if not is_disk_full_error(error):
+            raise
 
 
 def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:

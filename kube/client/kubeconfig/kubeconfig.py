@@ -242,9 +242,12 @@ def load(
     return config
 
 
-def write(path: str | os.PathLike[str], config: Kubeconfig) -> None:
-    """Writes a new file atomically, readable only by its owner. Raises KubeconfigError."""
-    write_yaml(Path(path), config.to_tree())
+def write(path: str | os.PathLike[str], config: Kubeconfig, *, in_place_if_full: bool = False) -> None:
+    """Writes a new file atomically, readable only by its owner. Raises KubeconfigError.
+
+    With ``in_place_if_full``, an existing file is overwritten if the disk has no space for a new one.
+    """
+    write_yaml(Path(path), config.to_tree(), in_place_if_full=in_place_if_full)
 
 
 def merge_into_kubeconfig_file(

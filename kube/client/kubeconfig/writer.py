@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from kube.base.private_files import write_owner_only_file
+from kube.base.private_files import is_disk_full_error, overwrite_owner_only_file, write_owner_only_file
 from kube.client.errors import KubeconfigError
 
 _NEEDS_QUOTES_PATTERN: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
@@ -18,7 +18,7 @@ LOCK_SECONDS: Final = 10.0
 _RETRY_SECONDS: Final = 0.02
 
 
-def write_yaml(path: Path, tree: Mapping[str, Any]) -> None:
+def write_yaml(path: Path, tree: Mapping[str, Any], *, in_place_if_full: bool = False) -> None:
     """Writes the dict as YAML, atomically and readable only by the owner. Raises KubeconfigError."""
     import yaml  # noqa: PLC0415  # lazy import: PyYAML is slow to import, and rarely needed
 
@@ -30,14 +30,23 @@ def write_yaml(path: Path, tree: Mapping[str, Any]) -> None:
             return self.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
     Dumper.add_representer(str, Dumper.represent_text)
-    write_text(path, yaml.dump(tree, Dumper=Dumper, sort_keys=False, allow_unicode=True))
+    write_text(
+        path,
+        yaml.dump(tree, Dumper=Dumper, sort_keys=False, allow_unicode=True),
+        in_place_if_full=in_place_if_full,
+    )
 
 
-def write_text(path: Path, text: str) -> None:
+def write_text(path: Path, text: str, *, in_place_if_full: bool = False) -> None:
     """Writes the file atomically, readable only by its owner. Raises KubeconfigError."""
     try:
         path.resolve().parent.mkdir(parents=True, exist_ok=True)
-        write_owner_only_file(path, text.encode())
+        try:
+            write_owner_only_file(path, text.encode())
+        except OSError as error:
+            if not (in_place_if_full and is_disk_full_error(error) and path.exists()):
+                raise
+            overwrite_owner_only_file(path, text.encode())
     except OSError as error:
         raise KubeconfigError(f"cannot write {path}: {error.strerror}", path) from error
 

@@ -5,6 +5,7 @@ fails and reports where.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import pairwise
 
 from msgspec import Struct
@@ -276,4 +277,8 @@ def _rewrite_last_segment(site: WalSettings, segments: list[Segment], last: _Loa
     except OSError:
         file.close()
         raise
+    # On a full disk, deletions need the space that was preallocated. Take it back before another member or
+    # program does. If that fails, the first write tries again and reports the error.
+    with suppress(OSError):
+        file.allocate(len(last.data))
     return Wal(site, segments, file, end=last.end, salt=last.header.salt)
