@@ -5,8 +5,9 @@ process exits. Use ``functools.cache`` only for arguments that users don't contr
 types.
 """
 
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import Callable
+from os import getpid
 from threading import Lock
 from typing import Any, Final, TypeVar, TypeVarTuple, cast
 from weakref import WeakValueDictionary
@@ -92,32 +93,37 @@ class LruCache(OrderedDict[K, V]):
             self._bytes -= self._weigh(key, value)
 
 
+def _create_lock_per_process() -> "defaultdict[int, Lock]":
+    """Returns locks by process ID. A forked child would wait forever for a lock that another thread held at the fork."""
+    return defaultdict(Lock)
+
+
 class _MemoCache(LruCache[Any, Any]):
     """An LRU cache that computes missing values. Only misses take the lock, because a hit is a plain dict
     lookup.
     """
 
-    __slots__ = ("_compute", "_lock")
+    __slots__ = ("_compute", "_locks")
 
     def __init__(
         self, compute: Callable[[Any], Any], size: int, max_bytes: int, weigh: Callable[[Any, Any], int]
     ) -> None:
         super().__init__(size, max_bytes, weigh)
         self._compute = compute
-        self._lock = Lock()
+        self._locks = _create_lock_per_process()
         _ALL_MEMO_CACHES[id(self)] = self
 
     def __missing__(self, key: Any) -> Any:
         result = self._compute(key)
         weight = self._weigh(key, result)
         if weight * _MAX_ENTRY_SIZE_DIVISOR <= self._max_bytes:
-            with self._lock:
+            with self._locks[getpid()]:
                 if key not in self:
                     self._add(key, result, weight)
         return result
 
     def clear(self) -> None:
-        with self._lock:
+        with self._locks[getpid()]:
             super().clear()
 
 
@@ -150,10 +156,10 @@ class LockedLazyDict(dict[K, V]):
     def __init__(self, compute: Callable[[K], V]) -> None:
         super().__init__()
         self._compute = compute
-        self._lock = Lock()
+        self._locks = _create_lock_per_process()
 
     def __missing__(self, key: K) -> V:
-        with self._lock:
+        with self._locks[getpid()]:
             if key not in self:
                 self[key] = self._compute(key)
         return self[key]

@@ -2,11 +2,12 @@
 
 import asyncio
 import inspect
+import os
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
@@ -19,12 +20,33 @@ else:
 
 P = ParamSpec("P")
 
+_FORKED_MESSAGE: Final = (
+    "this process was forked, and the cluster's thread runs only in its parent: connect over HTTPS instead, for "
+    "example with kube.Client.from_kubeconfig(server.kubeconfig), or start another KubeServer here"
+)
+_CONSTANT_ATTRIBUTES: Final = frozenset(
+    {"config", "etcd_address", "kubernetes_version", "namespace", "published", "url"}
+)
+"""The attributes that a forked child can still read."""
+
 
 class LoopThread:
     """An event loop that runs in its own thread for the duration of a ``with`` block."""
 
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._pid: int | None = None
+
+    @property
+    def is_in_forked_child(self) -> bool:
+        """Whether the thread was started by an ancestor of this process. A fork does not copy other threads."""
+        return self._pid not in (None, os.getpid())
+
+    def check_process(self) -> None:
+        """Raises RuntimeError in a forked child."""
+        __tracebackhide__ = True
+        if self.is_in_forked_child:
+            raise RuntimeError(_FORKED_MESSAGE)
 
     @contextmanager
     def run_in_background(self) -> Iterator[None]:
@@ -37,13 +59,14 @@ class LoopThread:
 
         self._thread = threading.Thread(target=run_loop_until_stopped, name="kube cluster", daemon=True)
         self._thread.start()
-        self._loop = loop
+        self._loop, self._pid = loop, os.getpid()
         try:
             yield
         finally:
-            self._loop = None
-            loop.call_soon_threadsafe(ending.set)
-            self._thread.join()
+            if not self.is_in_forked_child:
+                self._loop = self._pid = None
+                loop.call_soon_threadsafe(ending.set)
+                self._thread.join()
 
     def call(self, function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
         """Calls a function on the loop and blocks until it returns. An awaitable result is awaited on the loop."""
@@ -57,6 +80,7 @@ class LoopThread:
             except Exception as error:  # noqa: BLE001 # returned, because a future drops a TimeoutError's notes
                 return None, error
 
+        self.check_process()
         if self._loop is None:
             raise RuntimeError("the cluster is not running: use it inside its with block or its test")
         if threading.current_thread() is self._thread:
@@ -87,6 +111,7 @@ class BlockingProxy:
 
     def _call(self, method: str, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
+        self._thread.check_process()
         result = self._thread.call(getattr(self._target, method), *arguments, **keywords)
         if isinstance(result, AsyncIterable):
             return BlockingStream(result, self._thread)
@@ -94,11 +119,21 @@ class BlockingProxy:
             return BlockingContext(result, self._thread)
         return result
 
+    def _close(self, method: str, /, *arguments: Any) -> None:
+        """Calls a method that releases the object. A forked child does nothing, because the object is its parent's."""
+        __tracebackhide__ = True
+        if not self._thread.is_in_forked_child:
+            self._call(method, *arguments)
+
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
         def __getattr__(self, name: str) -> Any:
             value = getattr(self._target, name) if name[0] != "_" else object.__getattribute__(self, name)
-            return partial(self._call, name) if inspect.ismethod(value) else value
+            if inspect.ismethod(value):
+                return partial(self._call, name)
+            if name not in _CONSTANT_ATTRIBUTES:
+                self._thread.check_process()  # a forked child would read a copy that no longer changes
+            return value
 
 
 class BlockingContext(BlockingProxy, Generic[T]):
@@ -109,7 +144,7 @@ class BlockingContext(BlockingProxy, Generic[T]):
         return entered
 
     def __exit__(self, *error: object) -> None:
-        self._call("__aexit__", *error)
+        self._close("__aexit__", *error)
 
 
 class BlockingStream(BlockingProxy, Generic[T]):
@@ -135,7 +170,7 @@ class BlockingStream(BlockingProxy, Generic[T]):
 
     def close(self) -> None:
         """Closes the stream."""
-        self._call("aclose")
+        self._close("aclose")
 
 
 def _wrap_as_blocking(method: Callable[..., Any]) -> Callable[..., Any]:

@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import wraps
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any, Concatenate, ParamSpec, Self
 
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
+from kube.base.private_files import private_temporary_directory
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
@@ -72,7 +72,7 @@ class BlockingRule(BlockingProxy):
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.remove()
+        self._close("remove")
 
     def remove(self) -> None:
         """Deactivates the fault. Watch events that it delayed are delivered immediately."""
@@ -117,7 +117,8 @@ class KubeServer(BlockingProxy):
     """``with KubeServer(nodes=3) as server`` runs a ``Cluster`` in a background thread and serves HTTPS on a
     free port of 127.0.0.1. The methods of the cluster and its client are synchronous.
 
-    ``settings`` are passed to ``Cluster``.
+    ``settings`` are passed to ``Cluster``. In a forked child, the methods raise RuntimeError, and leaving the
+    ``with`` block has no effect on the cluster. The child can connect with ``kubeconfig``.
     """
 
     client: BlockingClient
@@ -139,13 +140,14 @@ class KubeServer(BlockingProxy):
         super().__init__(Cluster(**{"listen": ("127.0.0.1", 0), **settings}), LoopThread())
 
     def __enter__(self) -> Self:
+        self._thread.check_process()
         with ExitStack() as parts:
             parts.enter_context(self._thread.run_in_background())
-            parts.callback(self._call, "stop")
+            parts.callback(self._close, "stop")
             self._call("start")
             self.client = BlockingClient(self._target.client, self._thread)
             self.faults = BlockingFaults(self._target.faults, self._thread)
-            self.kubeconfig = str(Path(parts.enter_context(TemporaryDirectory(prefix="kube-")), "kubeconfig"))
+            self.kubeconfig = str(parts.enter_context(private_temporary_directory()) / "kubeconfig")
             kubeconfig.write(self.kubeconfig, self._call("kubeconfig"))
             self._parts = parts.pop_all()
         return self

@@ -202,6 +202,9 @@ if sys.platform == "win32":
         except OSError:
             return False
         return True
+
+    def _unlock(descriptor: int) -> None:
+        """Does nothing. Windows has no fork, so closing the file releases the lock."""
 else:
     import fcntl
 
@@ -219,6 +222,9 @@ else:
         except BlockingIOError:
             return False
         return True
+
+    def _unlock(descriptor: int) -> None:
+        fcntl.flock(descriptor, fcntl.LOCK_UN)
 
     def _open_directory(path: Path) -> int:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -259,6 +265,7 @@ class OsDisk:
         self._directory = directory
         self._descriptor = -1
         self._lock_descriptor = -1
+        self._lock_owner = 0
 
     @property
     def path(self) -> str:
@@ -295,7 +302,7 @@ class OsDisk:
             holder = _pread(descriptor, 32, 0).strip()
             os.close(descriptor)
             raise DirectoryLockedError(self.path, int(holder) if holder.isdigit() else 0)
-        self._lock_descriptor = descriptor
+        self._lock_descriptor, self._lock_owner = descriptor, os.getpid()
         os.ftruncate(descriptor, 0)
         with contextlib.suppress(OSError):  # if the disk is full, the lock still works without the PID
             _pwrite(descriptor, b"%d\n" % os.getpid(), 0)
@@ -305,5 +312,8 @@ class OsDisk:
             os.close(self._descriptor)
             self._descriptor = -1
         if self._lock_descriptor >= 0:
+            # A forked child shares the lock. It must neither keep it after its parent, nor release it for it.
+            if self._lock_owner == os.getpid():
+                _unlock(self._lock_descriptor)
             os.close(self._lock_descriptor)
             self._lock_descriptor = -1
