@@ -192,3 +192,11 @@ def test_two_real_operators_are_compared(tmp_path):
         for name in ("operator-before.json", "operator.json")
     )
     assert after - before > 90
+
+
+def test_a_result_in_the_format_of_the_first_release_can_be_compared(capsys):
+    row = {"name": "x", "unit": "ms", "bar": None, "better": "less", "samples": QUIET}
+    first = {"benchmark": "b", "settings": {}, "machine": {"load": [0, 0, 0]}, "packages": {}, "rows": [row]}
+    Path("a").write_text(json.dumps(first))
+    assert exit_status("compare", "a", saved("b", Row("x", "ms", SLOWER)), "--fail-if-worse") == 1
+    assert "+100.0 %" in capsys.readouterr().out
