@@ -41,6 +41,7 @@ check: $(DEV)
 	$(BIN)/ruff check .
 	$(BIN)/python -m scripts.generate_api_types --check
 	$(BIN)/python -m scripts.generate_etcd_messages --check
+	$(BIN)/python -m scripts.generate_blocking_stub --check
 	$(BIN)/lint-imports
 	@$(MAKE) --no-print-directory -j 2 types-linux types-darwin types-win32
 

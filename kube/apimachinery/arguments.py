@@ -14,8 +14,9 @@ from functools import wraps
 from numbers import Integral, Real
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, Final, Literal, TypeVar, Union, get_args, get_origin
+from typing import Any, Concatenate, Final, Literal, ParamSpec, TypeVar, Union, get_args, get_origin
 
+P = ParamSpec("P")
 C = TypeVar("C", bound=type)
 Conversions = Mapping[str, Callable[[Any], Any]]
 """Maps argument names to converters for values of the wrong type. A converter rejects a value by raising
@@ -48,6 +49,13 @@ def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> Typ
     near = get_close_matches(_ARGUMENT_ALIASES.get(name, name), known, 1)
     hint = f"did you mean {near[0]}?" if near else f"it takes {', '.join(known)}"
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
+
+
+def with_signature_of(
+    _: Callable[P, object],
+) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
+    """Gives the decorated method the signature of another callable, for type checkers and editors."""
+    return lambda method: method
 
 
 def identity_converter(value: Any) -> Any:

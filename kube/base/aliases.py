@@ -24,6 +24,7 @@ MOVED_MODULES: Final = MappingProxyType(
         "kube.actors.kubelet": "kube.actors.node.kubelet",
         "kube.actors.node": "kube.actors.node.machine",
         "kube.actors.scheduler": "kube.actors.scheduler.actor",
+        "kube.actors.snapshots.contents": "kube.snapshots.contents",
         "kube.actors.snapshots.snapshot": "kube.snapshots.snapshot",
         "kube.apimachinery.configuration": "kube.apimachinery.config_files",
         "kube.client.client": "kube.sdk.client",

@@ -167,7 +167,7 @@ def _find_type_errors(value: Any, form: Any, path: str) -> Iterator[str]:
         return
     forms = _list_union_member_types(form)
     origin = get_origin(forms[0]) or forms[0]
-    if origin is tuple and isinstance(value, list | tuple):
+    if origin in (list, tuple) and get_args(forms[0]) and isinstance(value, list | tuple):
         for index, item in enumerate(value):
             yield from _find_type_errors(item, get_args(forms[0])[0], f"{path}[{index}]")
     elif origin is Mapping and isinstance(value, Mapping):

@@ -6,12 +6,11 @@ task, thread, socket or file behind.
 
 import asyncio
 import inspect
-from collections.abc import Callable
 from contextlib import AsyncExitStack
 from datetime import datetime
 from functools import cached_property
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from kube.actors.elected import LeaderElectionSettings
 from kube.actors.node.kubelet import Kubelet as KubeletActor
@@ -20,7 +19,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node
-from kube.apimachinery.arguments import check_argument_types
+from kube.apimachinery.arguments import check_argument_types, with_signature_of
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
@@ -73,18 +72,10 @@ else:
 
 __all__ = ("Cluster", "ClusterConfig")
 
-P = ParamSpec("P")
 T = TypeVar("T")
 
 _MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
-
-
-def _with_signature_of(
-    _: Callable[P, object],
-) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
-    """Gives the decorated method the signature of another callable, for type checkers and editors."""
-    return lambda method: method
 
 
 @check_argument_types()
@@ -102,7 +93,7 @@ class Cluster:
 
     __signature__ = inspect.signature(ClusterConfig)
 
-    @_with_signature_of(ClusterConfig)
+    @with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
         config = self.config = ClusterConfig(**merge_snapshot_settings(settings))
         self.nodes: dict[str, KubeletNode] = {}

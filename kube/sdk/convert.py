@@ -14,7 +14,7 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.meta.struct import non_default_fields
 from kube.client import models
 from kube.client.classes import codec
-from kube.client.classes.model import CustomResource
+from kube.client.classes.model import CustomResource, Model
 from kube.client.interface import ObjectList
 from kube.client.kinds import T, is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object
@@ -77,6 +77,11 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
         raise TypeError(
             f"kind is a type such as Pod, or a subclass of kube.CustomResource, not {kind.__name__}"
         )
+    # A Model ignores unknown fields when it is decoded, as it must for stored objects.
+    if issubclass(given := cast("type", kind or object), Model) and (
+        error := explain_invalid_object(data, given)
+    ):
+        raise error
     if kind is not None:
         objects = ObjectHandler(cast("StructType", kind))
     else:

@@ -11,13 +11,14 @@ if TYPE_CHECKING:
     from kube.apiserver.testbench.faults import Faults, Rule
     from kube.shake.core.report import Finding, Outcome, ShakeResult
     from kube.shake.settings import ShakeSetupError
+    from kube.testing.blocking_client import BlockingClient
     from kube.testing.certificates import ServingCertificate, serving_certificate
     from kube.testing.prepare import Prepare
     from kube.testing.shaking import shake
-    from kube.testing.thread import BlockingClient, KubeServer, cluster_in_thread
+    from kube.testing.thread import KubeServer, cluster_in_thread
 else:
     _ORIGINS = {
-        "BlockingClient": "kube.testing.thread",
+        "BlockingClient": "kube.testing.blocking_client",
         "Faults": "kube.apiserver.testbench.faults",
         "Finding": "kube.shake.core.report",
         "KubeServer": "kube.testing.thread",

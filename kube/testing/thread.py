@@ -6,57 +6,21 @@ from functools import wraps
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, Self
 
+from kube.apimachinery.arguments import with_signature_of
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
 from kube.base.private_files import private_temporary_directory
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
-from kube.sdk.client import Client
+from kube.cluster.config import ClusterConfig
 from kube.testing.blocking import (
     BlockingProxy,
     LoopThread,
-    blocking_context,
     blocking_method,
-    blocking_stream,
 )
+from kube.testing.blocking_client import BlockingClient
 
 P = ParamSpec("P")
-
-
-class BlockingClient(BlockingProxy):
-    """A synchronous version of ``Client``. Iterate over watches and followed logs with a plain ``for``."""
-
-    apply = blocking_method(Client.apply)
-    bind = blocking_method(Client.bind)
-    create = blocking_method(Client.create)
-    create_from_manifest = blocking_method(Client.create_from_manifest)
-    create_subresource = blocking_method(Client.create_subresource)
-    delete = blocking_method(Client.delete)
-    delete_collection = blocking_method(Client.delete_collection)
-    discover = blocking_method(Client.discover)
-    events = blocking_method(Client.events)
-    evict = blocking_method(Client.evict)
-    exec = blocking_method(Client.exec)
-    follow_logs = blocking_stream(Client.follow_logs)
-    get = blocking_method(Client.get)
-    get_scale = blocking_method(Client.get_scale)
-    get_subresource = blocking_method(Client.get_subresource)
-    learn_custom_resources = blocking_method(Client.learn_custom_resources)
-    list = blocking_method(Client.list)
-    logs = blocking_method(Client.logs)
-    patch = blocking_method(Client.patch)
-    port_forward = blocking_context(Client.port_forward)
-    scale = blocking_method(Client.scale)
-    set_condition = blocking_method(Client.set_condition)
-    update = blocking_method(Client.update)
-    update_scale = blocking_method(Client.update_scale)
-    update_status = blocking_method(Client.update_status)
-    update_subresource = blocking_method(Client.update_subresource)
-    version = blocking_method(Client.version)
-    wait_for = blocking_method(Client.wait_for)
-    wait_for_deletion = blocking_method(Client.wait_for_deletion)
-    watch = blocking_stream(Client.watch)
-    why = blocking_method(Client.why)
 
 
 class BlockingRule(BlockingProxy):
@@ -136,6 +100,7 @@ class KubeServer(BlockingProxy):
     url: str
     """The HTTPS URL of the API server."""
 
+    @with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
         super().__init__(Cluster(**{"listen": ("127.0.0.1", 0), **settings}), LoopThread())
 

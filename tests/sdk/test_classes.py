@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 import kube
 from kube import ClassMismatchError, Client, Cluster, Controller, CustomResource, Informer, Model
+from kube.actors import ControllerManager, Result, Watch, own_key
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -325,3 +326,54 @@ def test_shake_takes_the_class_and_its_instances():
         nodes=0,
     )
     assert result.trials > 1
+
+
+@pytest.mark.kube_cluster(nodes=0, manifests=[Site, site()])
+async def test_the_pytest_marker_takes_the_class(kube_cluster):
+    assert (await kube_cluster.client.get(Site, "shop")).spec == site().spec
+
+
+async def test_an_informer_that_lists_again_reports_no_deletion_for_an_object_that_no_longer_fits():
+    async with Cluster(nodes=0, manifests=[OPEN_CRD, site()]) as cluster:
+        client, deleted = cluster.client, []
+        async with Informer(client, Site) as sites:
+            await sites.wait_synced()
+            sites.add_handler(delete=deleted.append)
+            broken = await client.patch("sites", "shop", {"spec": {"image": 7}})
+            await sites.wait_reached(broken.metadata.resource_version)
+            with cluster.faults.expire_watches(resource="sites") as rule:
+                assert rule.hits == 1
+            later = await client.create(site("later"))
+            await sites.wait_reached(later.metadata.resource_version)
+            assert (deleted, len(sites.lister.list())) == ([], 2)
+
+
+async def test_a_controller_manager_has_typed_caches_and_a_typed_client():
+    seen = asyncio.Queue()
+
+    class Scaler:
+        name, workers = "scaler", 1
+
+        def __init__(self, environment):
+            self.sites, self.client = environment.listers.lister(Site), environment.client
+
+        def watches(self):
+            return (Watch(Site, own_key),)
+
+        async def reconcile(self, key):
+            seen.put_nowait(await self.client.update(with_spec(self.sites.get_by_key(key), replicas=2)))
+            return Result()
+
+    async with Cluster(nodes=0, manifests=[Site, site()]) as cluster:
+        await cluster.system.start(
+            lambda: ControllerManager(cluster.client.transport, {"a": Scaler}), name="a"
+        )
+        assert (await seen.get()).spec.replicas == 2
+
+
+def test_from_dict_names_an_unknown_field_of_a_part():
+    assert kube.from_dict({"image": "a", "minReplicas": 1}, SiteSpec) == SiteSpec(image="a", min_replicas=1)
+    with pytest.raises(kube.ApiError, match="min_replicas"):
+        kube.from_dict({"image": "a", "min_replicas": 1}, SiteSpec)
+    with pytest.raises(kube.ApiError, match="image"):
+        kube.from_dict({}, SiteSpec)

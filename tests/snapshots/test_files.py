@@ -1,11 +1,13 @@
 """Snapshots as files."""
 
+import pickle
+import re
 import stat
 from pathlib import Path
 
 import pytest
 
-from kube import Cluster, Snapshot, SnapshotError
+from kube import Cluster, ClusterConfig, Snapshot, SnapshotError
 
 FORMAT_1 = Path(__file__).with_name("format-1.snapshot")
 """Never write this file anew: it stands for the files that users have."""
@@ -50,3 +52,12 @@ def test_a_damaged_file_is_refused_with_the_reason(tmp_path, damage, reason):
     (tmp_path / "shop").write_bytes(damage(FORMAT_1.read_bytes()))
     with pytest.raises(SnapshotError, match=f"shop {reason}"):
         Cluster(snapshot=tmp_path / "shop")
+
+
+def test_a_pickle_from_before_the_modules_moved_still_loads() -> None:
+    snapshot = Snapshot.load(FORMAT_1)
+    data = pickle.dumps((snapshot, ClusterConfig(nodes=2)), protocol=0)
+    earlier = re.sub(rb"(?<=ckube\.)(?=cluster\.|snapshots\.)", b"actors.", data)
+    assert earlier.count(b"kube.actors.") >= 3
+    loaded, config = pickle.loads(earlier)
+    assert (type(loaded), config.nodes) == (Snapshot, 2)

@@ -87,15 +87,20 @@ def _shorten_path(path: str, cls: type) -> str:
 
 def _build_shared_spec(cls: type) -> dict[str, Any]:
     options = get_class_options(cls)
-    singular = options["kind"].lower()
+    api_version, kind = get_api_version_and_kind(cls)
+    singular = kind.lower()
     names = {
-        "kind": options["kind"],
+        "kind": kind,
         "singular": singular,
         "plural": options.get("plural") or _pluralize(singular),
         "shortNames": options.get("short_names"),
         "categories": options.get("categories"),
     }
-    return {"group": options["group"], "names": names, "scope": options.get("scope", "Namespaced")}
+    return {
+        "group": api_version.rpartition("/")[0],
+        "names": names,
+        "scope": options.get("scope", "Namespaced"),
+    }
 
 
 def _pluralize(word: str) -> str:
@@ -139,7 +144,7 @@ def _build_version(cls: type, *, is_stored: bool) -> dict[str, Any]:
                 )
     selectable = options.get("selectable_fields", ())
     return {
-        "name": options["version"],
+        "name": get_api_version_and_kind(cls)[0].rpartition("/")[2],
         "served": True,
         "storage": is_stored,
         "schema": {"openAPIV3Schema": schema},

@@ -1,0 +1,40 @@
+"""The synchronous client. Type checkers read ``blocking_client.pyi``, which is generated."""
+
+from kube.sdk.client import Client
+from kube.testing.blocking import BlockingProxy, blocking_context, blocking_method, blocking_stream
+
+
+class BlockingClient(BlockingProxy):
+    """A synchronous version of ``Client``. Iterate over watches and followed logs with a plain ``for``."""
+
+    apply = blocking_method(Client.apply)
+    bind = blocking_method(Client.bind)
+    create = blocking_method(Client.create)
+    create_from_manifest = blocking_method(Client.create_from_manifest)
+    create_subresource = blocking_method(Client.create_subresource)
+    delete = blocking_method(Client.delete)
+    delete_collection = blocking_method(Client.delete_collection)
+    discover = blocking_method(Client.discover)
+    events = blocking_method(Client.events)
+    evict = blocking_method(Client.evict)
+    exec = blocking_method(Client.exec)
+    follow_logs = blocking_stream(Client.follow_logs)
+    get = blocking_method(Client.get)
+    get_scale = blocking_method(Client.get_scale)
+    get_subresource = blocking_method(Client.get_subresource)
+    learn_custom_resources = blocking_method(Client.learn_custom_resources)
+    list = blocking_method(Client.list)
+    logs = blocking_method(Client.logs)
+    patch = blocking_method(Client.patch)
+    port_forward = blocking_context(Client.port_forward)
+    scale = blocking_method(Client.scale)
+    set_condition = blocking_method(Client.set_condition)
+    update = blocking_method(Client.update)
+    update_scale = blocking_method(Client.update_scale)
+    update_status = blocking_method(Client.update_status)
+    update_subresource = blocking_method(Client.update_subresource)
+    version = blocking_method(Client.version)
+    wait_for = blocking_method(Client.wait_for)
+    wait_for_deletion = blocking_method(Client.wait_for_deletion)
+    watch = blocking_stream(Client.watch)
+    why = blocking_method(Client.why)
