@@ -55,6 +55,9 @@ class Wire(asyncio.Transport):
         self.connection.data_received(head.encode() + data)
         return self._status
 
+    def set_write_buffer_limits(self, high=None, low=None):
+        pass
+
     def write(self, data: Any) -> None:
         if not self.received and self._status is not None:
             self._status.set_result(int(data.split()[1]))

@@ -129,7 +129,7 @@ class WatchFrameEncoder:
         """
         self.is_websocket = websocket
         self._compression = compression
-        self._envelope = GzipEnvelope() if compression == "stream" else None
+        self.envelope = GzipEnvelope() if compression == "stream" else None
         wrapped = chunked and not compression
         wrap: Callable[[bytes], bytes] = encode_chunk if wrapped else bytes
         self._wrap = wrap if transcode is None else lambda frame: wrap(transcode(frame))
@@ -174,7 +174,7 @@ class WatchFrameEncoder:
             return _EncodedEventBatch(taken, frames, is_full)
         data = b"".join(frames)
         return _EncodedEventBatch(
-            taken, [self._compress_if_needed(data)], is_full, b"" if self._envelope is None else data
+            taken, [self._compress_if_needed(data)], is_full, b"" if self.envelope is None else data
         )
 
     def _encode_frame(self, event: StoredEvent) -> bytes:
@@ -185,19 +185,15 @@ class WatchFrameEncoder:
 
     def encode_start(self) -> list[bytes]:
         """Returns the messages that precede the first event."""
-        return [] if self._envelope is None else [encode_chunk(self._envelope.HEADER)]
-
-    def record_sent(self, batch: _EncodedEventBatch) -> None:
-        if self._envelope is not None:
-            self._envelope.add(batch.uncompressed)
+        return [] if self.envelope is None else [encode_chunk(self.envelope.HEADER)]
 
     def encode_end(self, error: ApiError | None) -> list[bytes]:
         """Returns the messages that follow the last event."""
         frame = b"" if error is None else self._wrap(self._line("ERROR", encode(error.to_status())))
         messages = [self._compress_if_needed(frame)] if frame else []
-        if self._envelope is not None:
-            self._envelope.add(frame)
-            messages.append(encode_chunk(self._envelope.trailer()))
+        if self.envelope is not None:
+            self.envelope.add(frame)
+            messages.append(encode_chunk(self.envelope.trailer()))
         return messages
 
     def _compress_if_needed(self, frames: bytes) -> bytes:
@@ -205,7 +201,7 @@ class WatchFrameEncoder:
         if not self._compression:
             return frames
         return encode_chunk(
-            compress_as_gzip_member(frames) if self._envelope is None else deflate_and_flush(frames)
+            compress_as_gzip_member(frames) if self.envelope is None else deflate_and_flush(frames)
         )
 
     def _encode_table_frame(self, event: StoredEvent) -> bytes:
@@ -391,13 +387,26 @@ class WatchStream:
     def flush(self) -> None:
         """Writes pending events, as far as the client can accept them."""
         self._scheduled = False
-        writer, pending = self._writer, self._pending
+        writer, pending, frames = self._writer, self._pending, self._frames
         if writer is None:
             return
         written = 0
         try:
             while (pending or self._unsent) and written < _MAX_FLUSH_BYTES and not writer.congested:
-                written += self._write_next(writer)
+                if self._unsent:
+                    written += self._write_slice(writer)
+                    continue
+                batch = self._flusher.get_or_encode_batch(frames, pending)
+                del pending[: len(batch.events)]
+                self._sent.value += len(batch.events)
+                if frames.envelope is not None:
+                    frames.envelope.add(batch.uncompressed)
+                for message in batch.messages:
+                    if len(message) > _MAX_WRITE_BYTES and not frames.is_websocket:
+                        self._unsent = memoryview(message)
+                    else:
+                        writer.write(message)
+                        written += len(batch.uncompressed or message)
         except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.on_connection_lost()
@@ -412,19 +421,7 @@ class WatchStream:
             self._backlog_bytes = 0
             self.flow.resume()
 
-    def _write_next(self, writer: StreamWriter) -> int:
-        """Writes a batch of events or a slice of a large one, and returns the number of bytes."""
-        if not self._unsent:
-            batch = self._flusher.get_or_encode_batch(self._frames, self._pending)
-            del self._pending[: len(batch.events)]
-            self._sent.value += len(batch.events)
-            self._frames.record_sent(batch)
-            size = sum(map(len, batch.messages))
-            if size <= _MAX_WRITE_BYTES or self._frames.is_websocket:
-                for message in batch.messages:
-                    writer.write(message)
-                return max(size, len(batch.uncompressed))
-            self._unsent = memoryview(batch.messages[0])
+    def _write_slice(self, writer: StreamWriter) -> int:
         piece, self._unsent = bytes(self._unsent[:_MAX_WRITE_BYTES]), self._unsent[_MAX_WRITE_BYTES:] or b""
         writer.write(piece)
         return len(piece)

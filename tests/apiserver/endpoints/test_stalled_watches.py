@@ -23,8 +23,7 @@ async def http(cluster):
 @asynccontextmanager
 async def websocket(cluster):
     async with session_of(cluster) as session:
-        await session.ws_connect(WATCH)
-        yield
+        yield await session.ws_connect(WATCH)  # an unreferenced socket would be closed
 
 
 def in_process(cluster):
@@ -58,7 +57,7 @@ async def test_a_watch_that_is_not_read_gets_no_more_events(stalled, is_paused, 
         def count_live():
             return sum(watcher.live for watcher in storage._watchers._all)
 
-        async with stalled(cluster):
+        async with stalled(cluster) as _reader:
             async with asyncio.timeout(10):
                 while count_live() == others:  # noqa: ASYNC110  # there is no event for it
                     await asyncio.sleep(0)
