@@ -177,7 +177,7 @@ async def test_a_watch_without_a_timeout_notices_a_silent_connection(monkeypatch
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         async with kube.Client(transport.HTTPTransport(Connection(server=url))) as client:
             with pytest.raises(kube.ConnectionFailedError):
-                await anext(client.watch("pods"))
+                await anext(client.watch("pods", buffer=10))
     assert b"timeoutSeconds=1" in requests[0]
 
 

@@ -109,8 +109,8 @@ async def test_events_arrive_in_order_until_the_block_is_left(world):
     await eventually(lambda: world.api.watchers == [])
 
 
-async def test_a_watch_ends_when_the_server_ends_it(world):
-    async with world.client().watch(Pod) as events:
+async def test_a_watch_with_a_timeout_ends_when_the_server_ends_it(world):
+    async with world.client().watch(Pod, timeout_seconds=60) as events:
         world.api.put(pod("a"))
         world.api.close_watches()
         assert [event.object.metadata.name async for event in events] == ["a"]
@@ -131,7 +131,7 @@ async def test_a_watch_that_is_too_old_fails_at_its_start_or_midway(world):
     assert errors.is_expired(broken.value)
 
 
-async def test_a_connection_that_breaks_ends_the_watch_with_an_error(world):
+async def test_a_connection_that_breaks_ends_a_single_watch_with_an_error(world):
     async def cut(request: web.Request) -> web.StreamResponse:
         response = web.StreamResponse()
         await response.prepare(request)
@@ -142,7 +142,7 @@ async def test_a_connection_that_breaks_ends_the_watch_with_an_error(world):
     world.server.override = cut
     seen = []
     with pytest.raises(ConnectionFailedError):
-        async with world.client().watch(Pod) as events:
+        async with world.client().watch(Pod, timeout_seconds=60) as events:
             seen += [event.object.metadata.name async for event in events]
     assert seen in ([], ["a"])
 
