@@ -1,39 +1,59 @@
-# ruff: noqa: INP001  # a script
 """Each Website owns a Deployment, and has an entry in kube-public, which a finalizer removes."""
 
-from typing import Any
+import os
+from typing import Annotated
 
-from kube import Client, Controller
+from msgspec import Meta
+
+from kube import Client, Controller, CustomResource, Model
+from kube.api.types.apps_v1 import Deployment, DeploymentSpec
+from kube.api.types.core_v1 import ConfigMap, Container, PodSpec, PodTemplateSpec
+from kube.apimachinery.meta.v1 import Condition, LabelSelector, ObjectMeta
 
 
-async def reconcile(site: Any, client: Client) -> None:
-    name, replicas = site.metadata.name, site.spec["replicas"]
-    labels, container = {"website": name}, {"name": "web", "image": site.spec["image"]}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
-    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
-    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
-    [web] = await client.apply(deployment, owner=site, force=True)
+class WebsiteSpec(Model):
+    image: str
+    replicas: Annotated[int, Meta(ge=0, le=20)] = 1
+
+
+class WebsiteStatus(Model):
+    ready_replicas: int = 0
+    conditions: tuple[Condition, ...] = ()
+
+
+class Website(CustomResource, group="example.com", version="v1"):
+    """A site that is served by a Deployment."""
+
+    spec: WebsiteSpec
+    status: WebsiteStatus = WebsiteStatus()
+
+
+async def reconcile(site: Website, client: Client) -> None:
+    name, replicas = site.metadata.name, site.spec.replicas
+    labels, pod = {"website": name}, PodSpec(containers=(Container(name="web", image=site.spec.image),))
+    template = PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=pod)
+    spec = DeploymentSpec(replicas=replicas, selector=LabelSelector(match_labels=labels), template=template)
+    [web] = await client.apply(Deployment(metadata=ObjectMeta(name=name), spec=spec), owner=site, force=True)
     await client.apply(entry(site))
 
     status = web.status
     is_current = status.observed_generation == web.metadata.generation
     is_ready = is_current and status.replicas == status.updated_replicas == status.ready_replicas == replicas
-    await client.set_condition(site, "Ready", is_ready, fields={"readyReplicas": status.ready_replicas})
+    fields = WebsiteStatus(ready_replicas=status.ready_replicas)
+    await client.set_condition(site, "Ready", is_ready, fields=fields)
 
 
-async def remove_entry(site: Any, client: Client) -> None:
+async def remove_entry(site: Website, client: Client) -> None:
     await client.delete(entry(site), missing_ok=True)
 
 
-def entry(site: Any) -> dict[str, Any]:
+def entry(site: Website) -> ConfigMap:
     name = f"{site.metadata.name}.{site.metadata.namespace}"
-    metadata = {"name": name, "namespace": "kube-public"}
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"host": name}}
+    return ConfigMap(metadata=ObjectMeta(name=name, namespace="kube-public"), data={"host": name})
 
 
-controller = Controller(
-    "websites", reconcile, owns=["deployments"], finalizers={"example.com/entry": remove_entry}
-)
+controller = Controller(Website, reconcile, owns=[Deployment], finalizers={"example.com/entry": remove_entry})
 
 if __name__ == "__main__":
-    controller.main(lease="websites")
+    port = os.environ.get("PROBE_PORT")
+    controller.main(lease="websites", listen=("", int(port)) if port else None)

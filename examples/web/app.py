@@ -1,4 +1,3 @@
-# ruff: noqa: INP001  # a script
 """A web application with a cluster inside, and a page that follows its pods by server-sent events.
 
 pip install fastapi uvicorn

@@ -185,11 +185,9 @@ class ControllerActor(Actor[Message]):
             await checkpoint(queue="controllers")
             if (key := queue.get()) is None:
                 break
-            CURRENT.set(
-                self.context.system.causes.create_cause(
-                    f"reconcile {self._name} {key}", self._causes.pop(key, None)
-                )
-            )
+            # A key without a trigger would otherwise inherit the cause of this worker's previous key.
+            CURRENT.set(self._causes.pop(key, None))
+            CURRENT.set(self.context.system.causes.create_cause(f"reconcile {self._name} {key}"))
             try:
                 result = await reconcile(key)
             except asyncio.CancelledError as error:

@@ -205,6 +205,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 follow(come)
         return ()
 
+    @property
+    def has_synced(self) -> bool:
+        """Whether the controllers have started, and all their informers have received their initial lists."""
+        return bool(self._running) and self.informers.has_synced
+
     async def on_stop(self) -> None:
         if self._broadcaster is not None:
             await self._broadcaster.aclose()
@@ -307,7 +312,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 subscribe=lambda own: self._subscribe_controller_watches(
                     controller.name, changes, own, caches, first
                 ),
-                queue=QUEUES.get(name, name),
+                queue=QUEUES.get(name, getattr(controller, "queue_name", name)),
                 workers=controller.workers,
                 rate_limiter=RATE_LIMITERS.get(name),
                 is_built_in=is_built_in(name),
@@ -330,8 +335,9 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             self.informers.remove_handlers(f"{name}/")
 
         def add_watch_handler(number: int, watch: Watch[Any]) -> str:
-            informer = self.informers.informer(watch.kind)
-            caches[informer.selection.resource.storage_prefix] = informer.lister
+            informer = self.informers.informer(watch.kind, watch.namespace, watch.label_selector)
+            if not (watch.namespace or watch.label_selector):  # a partial cache never shows some writes
+                caches[informer.selection.resource.storage_prefix] = informer.lister
             for index, function in watch.indexes.items():
                 informer.add_index(index, function)
             source = f"{name}/{number}"

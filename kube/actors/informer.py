@@ -228,7 +228,7 @@ class InformerFactory:
         self._resources = resources
         self._detector = detector
         self._informers: dict[tuple[object, ...], Informer[Any]] = {}
-        """The informers by (group, version, plural), followed by the class if it is a user's."""
+        """The informers by (group, version, plural), then by namespace, label selector and the user's class."""
         self._tasks: dict[tuple[object, ...], asyncio.Task[None]] = {}
         labels = "name", "group", "version", "resource"
         self._queued = context.metrics.gauge(
@@ -240,22 +240,24 @@ class InformerFactory:
             labels,
         )
 
-    def informer(self, kind: Kind[T]) -> Informer[T]:
+    def informer(self, kind: Kind[T], namespace: str = "", label_selector: str = "") -> Informer[T]:
         """Return the shared informer for a kind, starting it on the first call. Raises LookupError for an
         unknown kind.
         """
         resource = resolve_resource(self._resources, kind)
-        key = (*resource.gvr, kind) if is_user_class(kind) else resource.gvr
+        key = (*resource.gvr, namespace, label_selector, kind if is_user_class(kind) else None)
         informer = self._informers.get(key)
         if informer is None:
-            informer = self._informers[key] = self._start_informer(resource, key)
+            informer = self._informers[key] = self._start_informer(
+                ListWatchScope(resource, namespace, label_selector), key
+            )
         return informer
 
-    def _start_informer(self, resource: Resource, key: tuple[object, ...]) -> Informer[Any]:
-        transport = self._transport
+    def _start_informer(self, scope: ListWatchScope, key: tuple[object, ...]) -> Informer[Any]:
+        resource, transport = scope.resource, self._transport
         if is_user_class(cls := key[-1]):
             transport = class_transport.ClassTransport(transport, cls, {})
-        informer: Informer[Any] = Informer(self._context, transport, ListWatchScope(resource))
+        informer: Informer[Any] = Informer(self._context, transport, scope)
         labels = self._metric_labels(resource)
         self._queued.add_callback_series(lambda: informer.queued_messages, *labels)
         self._versions.add_callback_series(

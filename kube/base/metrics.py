@@ -272,8 +272,11 @@ class Metrics:
                 for _, child in family.children():
                     child.flush()
 
-    def render(self) -> bytes:
-        """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted."""
+    def render(self, **common: str) -> bytes:
+        """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted.
+
+        ``common`` are labels for every series of the counters, gauges and histograms.
+        """
         self.settle()
         lines: list[str] = []
         for family in self._families.values():
@@ -281,7 +284,7 @@ class Metrics:
                 continue
             lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():
-                labels = _format_labels(family.labels, values)
+                labels = _format_labels((*family.labels, *common), (*values, *common.values()))
                 if isinstance(child, Histogram):
                     lines += [
                         _format_sample(f"{family.name}_bucket", [*labels, f'le="{bound}"'], count)

@@ -46,6 +46,7 @@ COMMANDS: Final = {
         "kube.cli.shake.command",
         "Find an operator's bugs by running its test with one fault at a time.",
     ),
+    "init": ("kube.cli.init", "Write a small project: an operator, a web application or what-if scenarios."),
     "crd": ("kube.cli.crd", "Print the CRDs of CustomResource classes as YAML."),
     "doctor": ("kube.cli.doctor", "Test each container runtime on this machine, and suggest fixes."),
     "version": ("kube.cli.version", "Print the version of this program and its Kubernetes version."),

@@ -15,18 +15,27 @@ import msgspec
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.types.core_v1 import Event, Pod, PodExecOptions, PodLogOptions
+from kube.api.types.core_v1 import Event, EventSource, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types
 from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.callbacks import require_non_async_function
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.errors import ClientClosedError
+from kube.client.events import (
+    EVENT_TYPES,
+    EventNameGenerator,
+    build_event_template,
+    build_object_reference,
+    make_event,
+)
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
+from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
@@ -56,6 +65,7 @@ Predicate = Callable[[T], object] | str
 
 _METHOD_SUGGESTIONS: Final = {
     "drain": "Cluster.drain(node)",
+    "emit": "record_event(obj, reason, message)",
     "exists": "get(kind, name, missing_ok=True), which returns None for a missing object",
     "patch_status": 'patch(obj, changes, subresource="status")',
     "replace": "update(obj)",
@@ -328,6 +338,33 @@ class Client(ObjectClient):
         uid = _get_uid(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
         return tuple(sorted(own, key=evidence.event_last_seen_time))
+
+    async def record_event(
+        self,
+        obj: HasMetadata,
+        reason: str,
+        message: str,
+        *,
+        type: Literal["Normal", "Warning"] = "Normal",  # noqa: A002  # named after the Event's field
+    ) -> None:
+        """Records an Event about an object, which ``kubectl describe`` shows. ``reason`` is an UpperCamelCase word.
+
+        The client that a ``Controller`` passes to its functions writes Events in the background, counts repeats in
+        one Event, and logs failures. Any other client creates the Event at once, and raises ApiError.
+        """
+        if type not in EVENT_TYPES:
+            raise ValueError(f'the type of an Event is "Normal" or "Warning", not {type!r}')
+        if not getattr(getattr(obj, "metadata", None), "uid", ""):
+            raise TypeError("record_event needs the object that the server has returned")
+        if self._recorder is not None:
+            self._recorder.event(obj, type, reason, message)
+            return
+        now, template = (
+            self.clock.now(),
+            build_event_template(EventSource(component=self._field_manager), type, reason, ""),
+        )
+        name = EventNameGenerator(SeededRandom.system()).next(obj.metadata.name, now)
+        await self.create(make_event(template, build_object_reference(obj), message, name=name, now=now))
 
     # Pods
 

@@ -5,31 +5,42 @@ import inspect
 import signal
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any, Generic
 
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_leader_election_identity
+from kube.actors.elected import (
+    FLUSH_TIMEOUT_SECONDS,
+    LeaderElectedRunner,
+    LeaderElectionSettings,
+    new_leader_election_identity,
+)
 from kube.actors.runtime.system import ActorSystem
-from kube.apimachinery.arguments import check_argument_types
+from kube.apimachinery.arguments import check_argument_types, identity_converter
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.apiserver.server import ListenError
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.checkpoints import get_checkpoint_scheduler
 from kube.base.logging import USER, get_logger
+from kube.base.process_metrics import add_process_metrics
 from kube.client.errors import KubeconfigError
+from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
 from kube.client.leaderelection.elector import LeaderGatedTransport
+from kube.client.typed import Selector, TypedClient, build_request_options
 from kube.sdk.client import Client
 from kube.sdk.objects import get_user_class
+from kube.sdk.probes import serve_probes
 from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
 from kube.sdk.reported import ErrorLoggingTransport
 
 
-@check_argument_types()
+@check_argument_types(client=identity_converter)
 class Controller(Generic[T]):
     """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
     object that it owns changes, and with backoff after an exception. The function may return the delay until
@@ -41,7 +52,10 @@ class Controller(Generic[T]):
     ``finalizers`` are added to each object before it is reconciled. When the object is deleted, each
     finalizer's function is called instead of ``reconcile``, until it returns None.
 
-    ``name`` is used in logs and by ``apply``.
+    ``namespaces`` limits all watches of namespaced kinds, so that a Role in each of them is enough.
+    ``label_selector`` limits the objects that are reconciled.
+
+    ``name`` is used in logs, Events and metrics, and by ``apply``.
     """
 
     def __init__(
@@ -54,6 +68,8 @@ class Controller(Generic[T]):
         finalizers: Mapping[str, Reconcile[T]] = EMPTY_MAP,
         workers: int = 1,
         name: str = "",
+        namespaces: Sequence[str] = (),
+        label_selector: Selector = "",
     ) -> None:
         if isinstance(owns, str | type) or not (hasattr(watches, "items") and hasattr(finalizers, "items")):
             raise TypeError(
@@ -66,6 +82,11 @@ class Controller(Generic[T]):
             require_non_async_function("a function of watches", concerns)
         if workers < 1:
             raise ValueError(f"workers is 1 or more, not {workers}")
+        if isinstance(namespaces, str) or not all(namespaces):
+            raise TypeError(f'namespaces is a list of names, as in namespaces=["shop"], not {namespaces!r}')
+        self._namespaces = tuple(dict.fromkeys(namespaces))
+        self._label_selector = build_request_options(label_selector=label_selector).label_selector
+        parse_label_selector(self._label_selector)
         self._kind = kind
         self._reconcile = reconcile
         self._owns = owns
@@ -75,25 +96,29 @@ class Controller(Generic[T]):
         self._name = name
 
     @asynccontextmanager
-    async def running(self, client: Client, *, lease: str = "") -> AsyncIterator[None]:
-        """Run the controller for the duration of an ``async with`` block. Raises LookupError if the server
+    async def running(
+        self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None
+    ) -> AsyncIterator[str]:
+        """Runs the controller for the duration of an ``async with`` block. Raises LookupError if the server
         does not serve one of the kinds.
 
         If ``lease`` names a Lease in the client's namespace, the controller runs only while this process
         holds that Lease.
-        """
-        async with _create_actor_system(client) as system:
-            await self._start(system, client, lease)
-            yield
 
-    async def run(self, client: Client, *, lease: str = "") -> None:
-        """Run the controller until the task is cancelled. See ``running`` for the arguments."""
-        async with _create_actor_system(client) as system:
-            await self._start(system, client, lease)
+        With ``listen``, a host and a port, the controller serves ``/healthz``, ``/readyz`` and ``/metrics`` over
+        HTTP, and the block gets that URL. An empty host means all IPv4 addresses, and port 0 a free port.
+        """
+        async with AsyncExitStack() as parts:
+            yield (await self._start(parts, client, lease, listen))[1]
+
+    async def run(self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
+        """Runs the controller until the task is cancelled. See ``running`` for the arguments."""
+        async with AsyncExitStack() as parts:
+            system, _ = await self._start(parts, client, lease, listen)
             await system.wait()
 
-    def main(self, *, lease: str = "") -> None:
-        """Run the controller as the main program until SIGTERM or Ctrl-C, using the kubeconfig or the pod's
+    def main(self, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
+        """Runs the controller as the main program until SIGTERM or Ctrl-C, using the kubeconfig or the pod's
         service account.
         """
 
@@ -103,15 +128,23 @@ class Controller(Generic[T]):
             with suppress(NotImplementedError):  # Windows has no add_signal_handler
                 asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
             async with Client.from_kubeconfig() as client:
-                await self.run(client, lease=lease)
+                await self.run(client, lease=lease, listen=listen)
 
         try:
             with suppress(asyncio.CancelledError, KeyboardInterrupt):
                 asyncio.run(run_until_stopped())
-        except (ApiError, KubeconfigError, LookupError) as error:
+        except (ApiError, KubeconfigError, ListenError, LookupError) as error:
             sys.exit(f"the controller can't start: {error}")
 
-    async def _start(self, system: ActorSystem, client: Client, lease: str) -> None:
+    async def _start(
+        self, parts: AsyncExitStack, client: Client, lease: str, listen: tuple[str, int] | None
+    ) -> tuple[ActorSystem, str]:
+        """Returns the actor system and the URL of the probes. ``parts`` stops everything."""
+        if not isinstance(client, Client):
+            raise TypeError(
+                f"a controller needs a Client, not {type(client).__name__}. "
+                "In a synchronous test, write: with kube_server.running(controller):"
+            )
         resource = await client.discover(self._kind)
         name = self._name or f"{resource.plural}-controller"
         new_reconciler = partial(
@@ -127,8 +160,20 @@ class Controller(Generic[T]):
             finalizers=self._finalizers,
             name=name,
             workers=self._workers,
+            namespaces=self._namespaces,
+            label_selector=self._label_selector,
         )
         reported = ErrorLoggingTransport(client.transport, get_logger(USER).bind(controller=name))
+        system = _create_actor_system(client)
+        events = EventBroadcaster(TypedClient(reported), client.clock, system.rng.fork("events"))
+        parts.push_async_callback(_flush_and_close, events)
+        await parts.enter_async_context(system)
+        health, url = _Health(system), ""
+        if listen is not None:
+            add_process_metrics(system.metrics)
+            checks = {"/healthz": health.check_liveness, "/readyz": health.check_readiness}
+            render = partial(system.metrics.render, controller=name)
+            url = await parts.enter_async_context(serve_probes(listen, checks, render))
 
         def create_manager(transport: Transport) -> ControllerManager:
             # Give the reconcile function a client that does not log request errors, because the function
@@ -138,9 +183,12 @@ class Controller(Generic[T]):
                 if isinstance(transport, LeaderGatedTransport)
                 else client.transport
             )
-            own = client._copy_with_field_manager(name, inner)  # noqa: SLF001  # internal API
+            own = client._copy_for_controller(name, inner, events.recorder(name))  # noqa: SLF001  # internal API
             initializers = {"function": partial(new_reconciler, client=own)}
-            return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
+            health.manager = ControllerManager(
+                transport, initializers, resources=client.resources, watch_crds=False
+            )
+            return health.manager
 
         if lease:
             candidacy = LeaderElectionSettings(
@@ -153,6 +201,37 @@ class Controller(Generic[T]):
             )
         else:
             await system.start(lambda: create_manager(reported), name="manager")
+        health.has_started = True
+        return system, url
+
+
+class _Health:
+    """The state that the probes report. Each check returns a problem, or ""."""
+
+    def __init__(self, system: ActorSystem) -> None:
+        self._system = system
+        self.has_started = False
+        self.manager: ControllerManager | None = None
+        """None while another process leads."""
+
+    def check_liveness(self) -> str:
+        return "" if self._system.failure is None else "the controller has stopped after repeated failures"
+
+    def check_readiness(self) -> str:
+        if not self.has_started:
+            return "the controller is starting, or can't read its Lease"
+        if self.manager is not None and not self.manager.has_synced:
+            return "the controller has not listed all of its kinds yet"
+        return self.check_liveness()
+
+
+async def _flush_and_close(events: EventBroadcaster) -> None:
+    try:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(FLUSH_TIMEOUT_SECONDS):
+                await events.flush()
+    finally:
+        await events.aclose()
 
 
 def _create_actor_system(client: Client) -> ActorSystem:

@@ -19,6 +19,7 @@ from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, 
 from kube.base.clock import Clock, SystemClock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
+from kube.client.events import EventRecorder
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, RequestOptions, Transport, Verb
 from kube.client.keys import HasMetadata
@@ -66,13 +67,14 @@ class ObjectClient(TypedClient):
         self._http: Any = transport if hasattr(transport, "open_websocket") else None
         self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
         self._field_manager = "kube-actors"
+        self._recorder: EventRecorder | None = None
 
-    def _copy_with_field_manager(self, name: str, transport: Transport) -> Self:
+    def _copy_for_controller(self, name: str, transport: Transport, recorder: EventRecorder) -> Self:
         """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
         client's transport.
         """
         other = copy(self)
-        other.transport, other._field_manager = transport, name  # noqa: SLF001  # accesses another instance of this class
+        other.transport, other._field_manager, other._recorder = transport, name, recorder  # noqa: SLF001  # accesses another instance of this class
         return other
 
     # Reading

@@ -7,14 +7,16 @@ from typing import Any, Final
 
 from kube.api.resources import Resource
 from kube.apimachinery.durations import Span, parse_positive_duration
+from kube.apimachinery.labels import parse_label_selector
 from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
-from kube.controllers.framework.interface import Environment, Result, Watch, own_key
+from kube.controllers.framework.interface import Environment, Keys, Result, Watch
 from kube.sdk.client import Client
+from kube.sdk.reconcile_metrics import ReconcileMetrics
 
 Reconcile = Callable[[T, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
@@ -44,10 +46,17 @@ class FunctionReconciler:
         finalizers: Mapping[str, Reconcile[Any]],
         name: str,
         workers: int,
+        namespaces: Sequence[str],
+        label_selector: str,
     ) -> None:
-        self.name = name
+        self.name = self.queue_name = name
         self.workers = workers
-        self._cache = environment.listers.lister(resource.gvr)
+        self._namespaces = namespaces
+        self._label_selector = label_selector
+        self._selector = parse_label_selector(label_selector)
+        self._metrics = ReconcileMetrics(environment.metrics, workers, environment.monotonic)
+        self._objects: dict[str, Any] = {}
+        """The selected objects of all namespaces, as their informers have them."""
         self._client = client
         self._resource = resource
         self._cls = cls
@@ -61,14 +70,24 @@ class FunctionReconciler:
         self._has_started = False
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (
-            Watch(self._resource.gvr, own_key),
-            *(Watch(each.gvr, self._owner_keys) for each in self._owns),
-            *(
-                Watch(each.gvr, partial(self._find_affected_keys, cls, concerns))
-                for each, cls, concerns in self._watches
-            ),
-        )
+        def watch(resource: Resource, keys: Keys[Any], label_selector: str = "") -> Iterator[Watch[Any]]:
+            for namespace in self._namespaces if resource.namespaced and self._namespaces else ("",):
+                yield Watch(resource.gvr, keys, namespace=namespace, label_selector=label_selector)
+
+        found = list(watch(self._resource, self._record_change, self._label_selector))
+        for each in self._owns:
+            found += watch(each, self._owner_keys)
+        for each, cls, concerns in self._watches:
+            found += watch(each, partial(self._find_affected_keys, cls, concerns))
+        return found
+
+    def _record_change(self, old: Any, new: Any) -> tuple[str]:
+        key = meta_namespace_key(old if new is None else new)
+        if new is None:
+            self._objects.pop(key, None)
+        else:
+            self._objects[key] = new
+        return (key,)
 
     def _owner_keys(self, old: Any, new: Any) -> Iterator[str]:
         resource = self._resource
@@ -93,19 +112,19 @@ class FunctionReconciler:
             found = [obj for obj in self._list_cached() if any(concerns(obj, each) for each in states)]
         except ClassMismatchError as error:
             report_mismatch(error)
-            found = list(self._cache)
+            found = list(self._objects.values())
         except Exception:  # noqa: BLE001  # a failure on one object must not make other objects miss the change
             _LOG.exception("a watch predicate failed, so all objects are reconciled", controller=self.name)
-            found = list(self._cache)
+            found = list(self._objects.values())
         return [meta_namespace_key(obj) for obj in found]
 
     def _list_cached(self) -> Iterable[Any]:
         """Returns the cached objects in the user's class, without those that don't fit it."""
         if self._cls is None:
-            return self._cache
+            return self._objects.values()
         earlier, self._converted = self._converted, {}
-        for obj in self._cache:
-            known = earlier.get(key := meta_namespace_key(obj))
+        for key, obj in self._objects.items():
+            known = earlier.get(key)
             with suppress(ClassMismatchError):  # the object's own reconcile reports it
                 self._converted[key] = (
                     known if known and known[0] is obj else (obj, codec.decode(self._cls, obj))
@@ -114,6 +133,9 @@ class FunctionReconciler:
 
     async def reconcile(self, key: str) -> Result:
         self._has_started = True
+        return await self._metrics.measure(self._reconcile_object(key))
+
+    async def _reconcile_object(self, key: str) -> Result:
         namespace, _, name = key.rpartition("/")
         try:
             kind = self._cls or self._resource
@@ -121,7 +143,8 @@ class FunctionReconciler:
         except ClassMismatchError as error:  # no retry, because only a change of the object can help
             report_mismatch(error)
             return Result()
-        if obj is None:
+        # An owned object can name an owner that the selector excludes.
+        if obj is None or not self._selector.matches(obj.metadata.labels):
             return Result()
         if obj.metadata.deletion_timestamp is not None:
             return await self._run_finalizer(obj)

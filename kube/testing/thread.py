@@ -5,7 +5,7 @@ from contextlib import ExitStack, contextmanager
 from functools import wraps
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Concatenate, ParamSpec, Self
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self
 
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
@@ -13,12 +13,16 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.testing.blocking import (
+    BlockingContext,
     BlockingProxy,
     LoopThread,
     blocking_context,
     blocking_method,
     blocking_stream,
 )
+
+if TYPE_CHECKING:
+    from kube.sdk.controller import Controller
 
 P = ParamSpec("P")
 
@@ -165,6 +169,14 @@ class KubeServer(BlockingProxy):
     snapshot = blocking_method(Cluster.snapshot)
     start_component = blocking_method(Cluster.start_component)
     stop_component = blocking_method(Cluster.stop_component)
+
+    def running(
+        self, controller: "Controller[Any]", *, lease: str = "", listen: tuple[str, int] | None = None
+    ) -> BlockingContext[str]:
+        """Runs a controller on the cluster's thread for the duration of a ``with`` block. See ``Controller.running``."""
+        return BlockingContext(
+            controller.running(self._target.client, lease=lease, listen=listen), self._thread
+        )
 
     def report(self) -> str:
         """Returns a one-screen report of the objects that are not ready, with their warnings and last log lines."""

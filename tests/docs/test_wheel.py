@@ -60,6 +60,10 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
         script.write_text(block.text)
         run(made.env_exe, *(("-m", "pytest") if block.has_tests else ()), script, **outside)
 
+    for template in ("operator", "web", "what-if"):
+        run(f"{made.bin_path}/kube", "init", template, template, **outside)
+    assert "4 passed" in run(f"{made.bin_path}/pytest", **outside | {"cwd": home / "operator"})
+
     (home / "kube").mkdir()  # for manifests, so it is not a module
     (home / "test_fixture.py").write_text(
         "def test_it(request): assert request.config.pluginmanager.has_plugin('kube.testing.plugin')"

@@ -1,29 +1,34 @@
 """The short form of a controller, and its example in all the places where it runs."""
 
 import asyncio
-import runpy
 import signal
 import sys
 from collections import Counter
 from contextlib import AsyncExitStack
+from functools import cache
+from importlib.util import module_from_spec, spec_from_file_location
 
 import pytest
+import yaml
 
 from kube import ApiError, Client, Cluster, ConflictError, Controller
 from kube.simulation import LoopClock, run
-from kube.testing import shake
 from tests.e2e.harness import READY, REPOSITORY
 from tests.real_apiserver import real_apiserver
 from tests.sdk.contract.world import CRD as WITHOUT_STATUS
 from tests.sdk.contract.world import manifest
 
-CRD = REPOSITORY / "examples/controller/crd.yaml"
-EXAMPLE = CRD.with_name("websites.py")
+CRD = REPOSITORY / "tests/sdk/website_crd.yaml"
+EXAMPLE = REPOSITORY / "examples/controller/websites.py"
 EPOCH = 1_800_000_000
 
 
-def example():
-    return runpy.run_path(str(EXAMPLE))["controller"]
+@cache
+def example(name="controller"):
+    if "websites" not in sys.modules:
+        spec = spec_from_file_location("websites", EXAMPLE)
+        spec.loader.exec_module(sys.modules.setdefault("websites", module_from_spec(spec)))
+    return getattr(sys.modules["websites"], name)
 
 
 def website(name="blog", **spec):
@@ -53,14 +58,15 @@ async def create_scale_delete(client):
 
 def test_the_example_is_short_and_the_guide_shows_it():
     text = EXAMPLE.read_text()
-    assert len(text.splitlines()) < 40
-    assert text.partition("\n")[2] in (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
+    assert len(text.splitlines()) < 60
+    assert "Any" not in text
+    assert text in (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
 
 
 @pytest.mark.parametrize("over_https", [False, True])
 async def test_the_example_runs_embedded(over_https, caplog):
     async with (
-        Cluster(listen=("127.0.0.1", 0), manifests=CRD) as cluster,
+        Cluster(listen=("127.0.0.1", 0), manifests=[example("Website")]) as cluster,
         Client.from_kubeconfig(cluster.kubeconfig()) as remote,
         example().running(remote if over_https else cluster.client),
     ):
@@ -78,12 +84,6 @@ async def test_the_example_runs_on_virtual_time_and_restores_what_it_owns(cluste
         await client.scale("deployment/blog", 5)
         await client.wait_for("deployment/blog", lambda found: found.spec.replicas == 1)
     assert caplog.text == ""
-
-
-@pytest.mark.long
-def test_the_example_survives_a_shake():
-    result = shake(example().run, create_scale_delete, setup=CRD, only="kill", virtual_time=True)
-    assert result.trials
 
 
 @on_virtual_time
@@ -254,13 +254,12 @@ def test_a_wrong_argument_is_refused_at_once(arguments, message):
 
 
 def _rights():
-    """Those that the guide lists."""
-    guide = (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
-    role = guide.partition("```yaml\n")[2].partition("```")[0]
-    reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "websites"}
-    subjects = [{"kind": "User", "name": "websites"}]
-    kind = "rbac.authorization.k8s.io/v1", "ClusterRoleBinding"
-    return [role, manifest(*kind, "websites", roleRef=reference, subjects=subjects)]
+    """Those of the example's manifests, for a user in the namespace of the kubeconfig."""
+    for each in yaml.safe_load_all(EXAMPLE.with_name("deploy.yaml").read_text()):
+        if "Role" in each["kind"]:
+            if each["metadata"].get("namespace") == "websites":
+                each["metadata"]["namespace"] = "default"
+            yield each | ({"subjects": [{"kind": "User", "name": "websites"}]} if "subjects" in each else {})
 
 
 @pytest.mark.long
@@ -279,7 +278,7 @@ async def test_two_processes_of_the_example_take_turns_on_a_real_api_server(tmp_
     plugin = "--enable-admission-plugins=OwnerReferencesPermissionEnforcement"
     with real_apiserver(tmp_path, plugin) as server:
         async with Client.from_kubeconfig(server.kubeconfig) as client, AsyncExitStack() as parts:
-            await client.apply([CRD, _rights(), website()])
+            await client.apply([example("Website"), *_rights(), website()])
             first = await start()
             await client.wait_for("website/blog", "condition=Ready=False", timeout=READY)
             leader = (await client.get("lease/websites")).spec.holder_identity

@@ -14,7 +14,7 @@ from kube.simulation import LoopClock, run
 from tests.e2e.harness import REPOSITORY
 from tests.sdk.contract.world import deployment, manifest
 
-CRD = REPOSITORY / "examples/controller/crd.yaml"
+CRD = REPOSITORY / "tests/sdk/website_crd.yaml"
 SITE = manifest("example.com/v1", "Website", "blog", spec={"image": "nginx"})
 
 

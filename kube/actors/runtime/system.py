@@ -108,6 +108,11 @@ class ActorSystem:
     ) -> None:
         await self.stop()
 
+    @property
+    def failure(self) -> BaseException | None:
+        """The error that has stopped the system, if any."""
+        return self._failure
+
     def describe(self) -> tuple[ActorInfo, ...]:
         """Return a snapshot of all actors except the root, with parents before children and siblings in start order."""
         return tuple(cell.describe() for cell in self._walk_cells())

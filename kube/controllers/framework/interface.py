@@ -71,6 +71,12 @@ class Watch(Struct, Generic[T], frozen=True):
     """Indexes to add to the cache. Prefix their names with the controller's name, because all controllers
     share the cache.
     """
+    namespace: str = ""
+    """Limits the watch to one namespace. Like ``label_selector``, this gives it a cache of its own, which no
+    lister reads.
+    """
+    label_selector: str = ""
+    """Limits the watch to the objects with these labels."""
 
     def __post_init__(self) -> None:
         require_non_async_function("the function keys of a Watch", self.keys)

@@ -1,0 +1,66 @@
+# The CRD comes from the class: kube crd websites.py | kubectl apply -f -
+apiVersion: v1
+kind: Namespace
+metadata: {name: websites}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: websites, namespace: websites}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: websites}
+rules:
+- {apiGroups: [example.com], resources: [websites], verbs: [get, list, watch, patch]}
+- {apiGroups: [example.com], resources: [websites/status, websites/finalizers], verbs: [patch, update]}
+- {apiGroups: [apps], resources: [deployments], verbs: [list, watch, create, patch, delete]}
+- {apiGroups: [""], resources: [events], verbs: [create, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: websites}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: websites}
+subjects: [{kind: ServiceAccount, name: websites, namespace: websites}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: websites, namespace: kube-public}
+rules:
+- {apiGroups: [""], resources: [configmaps], verbs: [create, patch, delete]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: websites, namespace: kube-public}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: websites}
+subjects: [{kind: ServiceAccount, name: websites, namespace: websites}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: leader-election, namespace: websites}
+rules:
+- {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: leader-election, namespace: websites}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: leader-election}
+subjects: [{kind: ServiceAccount, name: websites, namespace: websites}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: websites, namespace: websites}
+spec:
+  selector: {matchLabels: {app: websites}}
+  template:
+    metadata: {labels: {app: websites}}
+    spec:
+      serviceAccountName: websites
+      containers:
+      - name: operator
+        image: example.com/websites  # your image, whose entry point is: python websites.py
+        env: [{name: PROBE_PORT, value: "8080"}]
+        ports: [{name: http, containerPort: 8080}]
+        startupProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 1, failureThreshold: 120}
+        livenessProbe: {httpGet: {path: /healthz, port: http}}
+        readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
+        resources: {requests: {cpu: 50m, memory: 128Mi}}

@@ -1,0 +1,48 @@
+"""The ``kube init`` command."""
+
+import os
+import shlex
+import shutil
+from pathlib import Path
+from typing import Final
+
+import click
+
+from kube.cli.errors import CommandError
+
+PACKAGE: Final = Path(__file__).parents[1]
+TEMPLATES: Final = {
+    "operator": ("controller", "pip install pytest mypy && pytest"),
+    "web": ("web", "pip install fastapi uvicorn && uvicorn app:app"),
+    "what-if": ("what-if", "kube simulate today.yaml autoscaled.yaml"),
+}
+"""Maps each template to its directory in ``examples``, and to the command that runs it."""
+
+
+@click.command()
+@click.argument("template", type=click.Choice(list(TEMPLATES)))
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
+def init(template: str, directory: Path) -> None:
+    """Write a small project into DIRECTORY. No file is overwritten.
+
+    \b
+    operator  a custom resource class, its controller, tests and manifests
+    web       a FastAPI application with a cluster inside
+    what-if   scenarios for kube simulate, with a dump of a cluster
+    """  # noqa: D301  # \b keeps click from wrapping the table
+    folder, command = TEMPLATES[template]
+    bundled = PACKAGE / "bundled"  # only a wheel has it
+    source = (bundled if bundled.is_dir() else PACKAGE.parent) / "examples" / folder
+    names = sorted(each.name for each in source.iterdir() if each.is_file() and not each.name.startswith("."))
+    directory = directory.expanduser()
+    if taken := [name for name in names if os.path.lexists(directory / name)]:
+        raise CommandError(f"{directory} already has {', '.join(taken)}: choose a new directory")
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        for name in names:
+            shutil.copyfile(source / name, directory / name)
+    except OSError as error:
+        raise CommandError(
+            f"cannot write to {directory}: {error.strerror}; choose another directory"
+        ) from None
+    click.echo(f"Wrote {', '.join(names)}. Next:\n  cd {shlex.quote(str(directory))} && {command}")
