@@ -296,3 +296,95 @@ async def test_two_processes_of_the_example_take_turns_on_a_real_api_server(tmp_
             await client.wait_for_deletion("website/blog", timeout=READY)
             assert await client.get("cm/blog.default", namespace="kube-public", missing_ok=True) is None
             await stop(second)
+
+
+def _owned_by(owner, api_version=None):
+    reference = {"kind": owner.kind, "name": owner.metadata.name, "uid": owner.metadata.uid}
+    return {"metadata": {"ownerReferences": [{"apiVersion": api_version or owner.api_version, **reference}]}}
+
+
+def _counting(calls):
+    async def reconcile(obj, _):
+        calls[obj.metadata.name] += 1
+
+    return reconcile
+
+
+@on_virtual_time
+async def test_a_child_requeues_its_old_and_its_new_owner_but_no_namesake_of_another_group(
+    cluster, client, caplog
+):
+    calls = Counter()
+    await cluster.stop_component("controller-manager")  # its garbage collector would look for the namesake
+    a, b, c = await client.apply([website(name) for name in "abc"])
+    await client.apply(manifest("v1", "ConfigMap", "child"))
+    await client.patch("configmap/child", _owned_by(a), type="merge")
+    async with Controller("websites", _counting(calls), owns=["configmaps"]).running(client):
+        await asyncio.sleep(1)
+        calls.clear()
+        for change in (_owned_by(b), _owned_by(c, "other.com/v1")):
+            await client.patch("configmap/child", change, type="merge")
+            await asyncio.sleep(1)
+    assert calls == {"a": 1, "b": 2}
+
+
+@on_virtual_time
+async def test_a_namespaced_child_requeues_an_owner_without_a_namespace(cluster, client, caplog):
+    calls = Counter()
+    async with Controller("namespaces", _counting(calls), owns=["secrets"]).running(client):
+        await asyncio.sleep(1)
+        calls.clear()
+        await client.apply(manifest("v1", "Secret", "a"), owner=await client.get("namespace/kube-public"))
+        await asyncio.sleep(1)
+    assert calls == {"kube-public": 1}
+
+
+@on_virtual_time
+async def test_a_changed_object_requeues_those_that_it_no_longer_concerns(cluster, client, caplog):
+    calls = Counter()
+    watches = {"configmaps": lambda site, config: site.metadata.name == config.data.get("site")}
+    await client.apply([*map(website, "abc"), manifest("v1", "ConfigMap", "one", data={"site": "a"})])
+    async with Controller("websites", _counting(calls), watches=watches).running(client):
+        await asyncio.sleep(1)
+        calls.clear()
+        await client.patch("configmap/one", {"data": {"site": "b"}})
+        await asyncio.sleep(1)
+    assert calls == {"a": 1, "b": 1}
+
+
+@on_virtual_time
+async def test_each_finalizer_runs_once_and_in_order(cluster, client, caplog):
+    calls = []
+
+    def clean_up(name):
+        async def run_finalizer(*_):
+            calls.append(name)
+
+        return run_finalizer
+
+    finalizers = {f"example.com/{name}": clean_up(name) for name in "ab"}
+    await client.apply(website())
+    async with Controller("websites", _counting(Counter()), finalizers=finalizers).running(client):
+        await client.delete(await client.wait_for("website/blog", lambda found: found.metadata.finalizers))
+        await client.wait_for_deletion("website/blog")
+    assert calls == ["a", "b"]
+
+
+@on_virtual_time
+async def test_an_owner_blocks_its_own_deletion_and_keeps_the_other_owners(cluster, client, caplog):
+    first, second = await client.apply([website("a"), website("b")])
+    child = manifest("v1", "ConfigMap", "child")
+    child["metadata"] |= _owned_by(first)["metadata"]
+    references = (await client.create(child, owner=second)).metadata.owner_references
+    assert [(each.name, each.controller, each.block_owner_deletion) for each in references] == [
+        ("a", None, None),
+        ("b", True, True),
+    ]
+
+
+@on_virtual_time
+async def test_other_status_fields_are_written_even_if_the_condition_is_unchanged(cluster, client, caplog):
+    [site] = await client.apply(website())
+    for count in (1, 2):
+        site = await client.set_condition(site, "Ready", False, fields={"readyReplicas": count})
+    assert (await client.get(site)).status["readyReplicas"] == 2
