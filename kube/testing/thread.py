@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import wraps
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, Self
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self
 
 from kube.apimachinery.arguments import with_signature_of
 from kube.apiserver.request_log import RequestLog
@@ -14,11 +14,15 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import ClusterConfig
 from kube.testing.blocking import (
+    BlockingContext,
     BlockingProxy,
     LoopThread,
     blocking_method,
 )
 from kube.testing.blocking_client import BlockingClient
+
+if TYPE_CHECKING:
+    from kube.sdk.controller import Controller
 
 P = ParamSpec("P")
 
@@ -132,6 +136,14 @@ class KubeServer(BlockingProxy):
     snapshot = blocking_method(Cluster.snapshot)
     start_component = blocking_method(Cluster.start_component)
     stop_component = blocking_method(Cluster.stop_component)
+
+    def running(
+        self, controller: "Controller[Any]", *, lease: str = "", listen: tuple[str, int] | None = None
+    ) -> BlockingContext[str]:
+        """Runs a controller on the cluster's thread for the duration of a ``with`` block. See ``Controller.running``."""
+        return BlockingContext(
+            controller.running(self._target.client, lease=lease, listen=listen), self._thread
+        )
 
     def report(self) -> str:
         """Returns a one-screen report of the objects that are not ready, with their warnings and last log lines."""
