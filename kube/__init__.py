@@ -3,7 +3,7 @@
 import sys
 from typing import TYPE_CHECKING
 
-from kube.base.aliases import AliasFinder
+from kube.base.aliases import AliasFinder, LeftoverDirectoryFinder
 from kube.base.exports import ImportSuggestionFinder, lazy_exports
 from kube.base.version import VERSION
 
@@ -157,4 +157,5 @@ __all__ = [
 
 __version__ = VERSION
 
+sys.meta_path.insert(0, LeftoverDirectoryFinder)
 sys.meta_path += (AliasFinder, ImportSuggestionFinder)

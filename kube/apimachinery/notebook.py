@@ -35,7 +35,7 @@ def _display_as_yaml(obj: ApiStruct, **_: object) -> dict[str, str] | None:
     except TypeError:
         return None
     tree.get("metadata", {}).pop("managedFields", None)
-    hidden = [path for path in _CREDENTIALS.get(type(obj).__name__, ()) if _hide(tree, *path)]
+    hidden = [path for path in _CREDENTIALS.get(obj.kind, ()) if _hide(tree, *path)]
     note = "# print(kube.to_yaml(obj)) also shows the hidden values.\n" if hidden else ""
     return {"text/plain": note + writer.write(tree).removesuffix("\n")}
 

@@ -50,6 +50,8 @@ MOVED_MODULES: Final = MappingProxyType(
 )
 """Maps each old module name to its current name."""
 
+_ALIASED_NAMES: Final = frozenset((*MOVED_MODULES, *(each.rpartition(".")[0] for each in MOVED_MODULES)))
+
 RENAMED_CLASSES: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
 """Classes that were also renamed, as (old module, old name, current name)."""
 
@@ -105,6 +107,19 @@ class AliasFinder:
             name,
             "exec",
         )
+
+
+class LeftoverDirectoryFinder:
+    """Lets an alias win over the directory of a package that has moved. Git leaves it behind if it holds a
+    ``__pycache__``, and Python would import it as an empty namespace package. This finder is first in
+    ``sys.meta_path``.
+    """
+
+    @staticmethod
+    def find_spec(name: str, path: Sequence[str] | None, _target: object = None, /) -> ModuleSpec | None:
+        if name in _ALIASED_NAMES and (found := PathFinder.find_spec(name, path)) and found.origin is None:
+            return AliasFinder.find_spec(name, path)
+        return None
 
 
 def build_moved_module_getattr(package: str) -> Callable[[str], Any]:

@@ -135,7 +135,9 @@ class Client(ObjectClient):
         self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
     ) -> ObjectList[Any]:
         resource = await self.discover(kind)
-        listed = await super()._send_collection_request(verb, resource, namespace, options)
+        listed = await super()._send_collection_request(
+            verb, get_user_class(kind) or resource, namespace, options
+        )
         items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
 
         def display(**_: object) -> dict[str, str]:

@@ -5,8 +5,10 @@ from html import escape
 from typing import Any, Final
 
 from kube.api.resources import Resource
+from kube.apimachinery import serializer
 from kube.apiserver.endpoints.tables import TableBuilder
 from kube.base.table import format_table
+from kube.client.kinds import is_user_class
 
 MAX_ROWS: Final = 500
 
@@ -34,6 +36,8 @@ def display_as_table(
 
 def _build_table(items: Sequence[Any], resource: Resource, now: float) -> tuple[list[str], list[list[str]]]:
     """Returns the headings that kubectl shows without ``-o wide``, and rows that begin with the namespace."""
+    if items and is_user_class(type(items[0])):
+        items = [resource.objects.decode(serializer.encode(each)) for each in items]
     printer = resource.printer
     if printer.of_list is not None:
         printer = printer.of_list(items)

@@ -27,6 +27,7 @@ class BlockingClient(BlockingProxy):
     logs = blocking_method(Client.logs)
     patch = blocking_method(Client.patch)
     port_forward = blocking_context(Client.port_forward)
+    record_event = blocking_method(Client.record_event)
     scale = blocking_method(Client.scale)
     set_condition = blocking_method(Client.set_condition)
     update = blocking_method(Client.update)

@@ -312,6 +312,10 @@ class BlockingClient(BlockingProxy):
         self, pod: str | Object, port: int | str, *, local_port: int = 0, namespace: str | None = None
     ) -> BlockingContext[int]:
         """Forwards a local port to a pod or Service port, given by number or name. Inside ``async with client.port_forward("service/web", 80) as local``, connect to ``127.0.0.1:local``."""
+    def record_event(
+        self, obj: HasMetadata, reason: str, message: str, *, type: Literal["Normal", "Warning"] = "Normal"
+    ) -> None:
+        """Records an Event about an object, which ``kubectl describe`` shows. ``reason`` is an UpperCamelCase word."""
     def scale(
         self,
         kind: Target[Any],

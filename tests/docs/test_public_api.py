@@ -189,3 +189,13 @@ async def test_renamed_methods_and_arguments_keep_their_earlier_names() -> None:
         await cluster.kill_node("node-0", evict=True)
         await cluster.mend_node("node-0")
         await cluster.client.wait_for("node/node-0", lambda node: not node.spec.taints)
+
+
+def test_an_alias_wins_over_the_directory_that_git_leaves_behind(tmp_path: Path) -> None:
+    for name in ("cluster", "snapshots"):
+        (tmp_path / name / "__pycache__").mkdir(parents=True)
+    program = (
+        "import sys, kube.actors; kube.actors.__path__.append(sys.argv[1]); "
+        "from kube.actors.cluster import Cluster; from kube.actors.snapshots.snapshot import Snapshot"
+    )
+    subprocess.run([sys.executable, "-c", program, tmp_path], check=True)

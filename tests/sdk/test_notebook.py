@@ -12,6 +12,7 @@ from kube import Cluster, from_dict, to_dict
 from kube.api.types.core_v1 import ConfigMap
 from kube.sdk import notebook
 from kube.types import ObjectList
+from tests.sdk.sites import Site, site
 
 TEXT = "<b>$x$</b>\x1b[31m\n&"
 CRD = """
@@ -96,3 +97,10 @@ def test_credentials_are_hidden(tree: dict[str, Any]) -> None:
     assert "c2VjcmV0" not in text
     assert "(hidden)" in text
     assert "kube.to_yaml" in text
+
+
+async def test_a_users_class_shows_as_a_table_and_as_yaml() -> None:
+    async with Cluster(nodes=0, manifests=[Site, site(replicas=3)]) as cluster:
+        listed = await cluster.client.list(Site, namespace="default")
+    assert shown(listed)["text/plain"].split() == ["NAME", "REPLICAS", "shop", "3"]
+    assert from_dict(yaml.safe_load(shown(listed[0])["text/plain"]), Site).spec == listed[0].spec

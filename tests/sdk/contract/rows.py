@@ -215,6 +215,16 @@ async def set_condition(client, world, status=True, **options):
     return await client.set_condition(await world.admin.get("pod/a"), "example.com/Gate", status, **options)
 
 
+@row(type=("Warning", "Loud"))
+async def record_event(client, world, **options):
+    pod = await world.admin.get("pod/a")
+    await client.record_event(pod, "Tested", "text", **options)
+    found = [each for each in await world.admin.events(pod) if each.reason == "Tested"]
+    for each in found:  # its name is generated, so it would differ between the ways
+        await world.admin.delete(each)
+    return [(each.type, each.message, each.involved_object.kind) for each in found]
+
+
 @row(**DRY_RUN, name=("a",))
 async def bind(client, world, name="unbound", **options):
     binding = Binding(metadata=ObjectMeta(name=name), target=ObjectReference(kind="Node", name="absent"))
