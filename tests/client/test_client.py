@@ -12,7 +12,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.client.errors import WatchFellBehindError
-from kube.client.interface import NO_OPTIONS, Patch, RequestOptions
+from kube.client.interface import NO_OPTIONS, ObjectList, Patch, RequestOptions
 from kube.client.wait import has_condition
 from kube.sdk.client import Client
 
@@ -39,7 +39,7 @@ class Recording:
 
     async def call(self, request):
         self.request = request
-        return request.body
+        return ObjectList((), "") if request.verb in ("list", "deletecollection") else request.body
 
 
 async def test_a_list_is_gone_through_and_a_selector_is_a_string_or_a_dict(client):
