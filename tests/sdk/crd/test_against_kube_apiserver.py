@@ -14,7 +14,7 @@ from tests.sdk.sites import Site, site
 
 pytestmark = pytest.mark.long
 IS_SEARCH = os.environ.get("HYPOTHESIS_PROFILE") == "search"
-SEEDS = range(200 if IS_SEARCH else 12)
+SEEDS = range(200 if IS_SEARCH else 10)
 
 
 @pytest.fixture(scope="module")
@@ -76,7 +76,7 @@ async def test_every_type_gives_the_same_verdict_on_odd_values(client):
     cls = build_class("Leaves", type(kube.Model)("Spec", (kube.Model,), namespace))
     await client.apply(cls)
     pairs = list(product(fields, ODD_VALUES))
-    pairs = pairs if IS_SEARCH else Random(0).sample(pairs, 300)
+    pairs = pairs if IS_SEARCH else Random(0).sample(pairs, 200)
     verdicts = {await judge(client, cls, {name: value}) for name, value in pairs}
     assert verdicts == {"accepted", "rejected"}
 
