@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
-from functools import wraps
+from functools import cache, wraps
 from numbers import Integral, Real
 from pathlib import Path
 from types import NoneType, UnionType
@@ -155,6 +155,8 @@ def _type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _item_type_error_message(path: str, value: Any, form: Any) -> str:
+    if Any in get_args(form):
+        return ""
     if get_origin(form) is Mapping:
         found = (
             _type_error_message(f"the values of {path}", each, get_args(form)[1]) for each in value.values()
@@ -176,6 +178,7 @@ def _is_instance(value: Any, kind: type) -> bool:
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 
 
+@cache
 def _is_isinstance_checkable(form: Any) -> bool:
     kind = get_origin(form) or form
     return isinstance(kind, type) and kind not in (Any, type) and not getattr(kind, "_is_protocol", False)

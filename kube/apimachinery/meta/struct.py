@@ -20,6 +20,7 @@ JSON value         ``Raw = always(NULL_RAW)``                  yes, as ``null``
 """
 
 from collections.abc import Iterator, Mapping
+from functools import cache
 from itertools import repeat
 from typing import TYPE_CHECKING, Annotated, Any, Final, NoReturn
 
@@ -121,13 +122,17 @@ def _unpickle_struct(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
 
 def non_default_fields(struct: Any) -> Iterator[tuple[str, Any]]:
     """Yields the name and value of each Struct attribute that differs from its default."""
-    names = struct.__struct_fields__
-    defaults = dict(zip(reversed(names), reversed(struct.__struct_defaults__), strict=False))
-    for name in names:
-        value, default = getattr(struct, name), defaults.get(name, msgspec.NODEFAULT)
-        factory = getattr(default, "factory", None)
-        if value != (default if factory is None else factory()):
+    for name, default in _list_defaults(type(struct)):
+        if (value := getattr(struct, name)) != default:
             yield name, value
+
+
+@cache
+def _list_defaults(cls: Any) -> list[tuple[str, Any]]:
+    names = cls.__struct_fields__
+    defaults = dict(zip(reversed(names), reversed(cls.__struct_defaults__), strict=False))
+    found = ((name, defaults.get(name, msgspec.NODEFAULT)) for name in names)
+    return [(name, each.factory() if hasattr(each, "factory") else each) for name, each in found]
 
 
 def always(value: Any) -> Any:
