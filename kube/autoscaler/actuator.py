@@ -14,7 +14,7 @@ from kube.api.types.policy_v1 import Eviction
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.autoscaler.provider import CloudProvider
-from kube.autoscaler.scale_down import is_daemon_or_mirror_pod
+from kube.autoscaler.scale_down import is_daemon_or_mirror_pod, is_long_terminating
 from kube.autoscaler.snapshot import is_expendable_pod
 from kube.client.events import NORMAL, WARNING
 from kube.controllers.framework.interface import Environment, Result
@@ -84,7 +84,12 @@ class NodeDeletionActuator:
         node, deletion = self._nodes.get("", name), self.deletions.get(name)
         if deletion is None:
             return Result()
-        pods = [pod for pod in self._pods.by_index(BY_NODE, name) if not is_pod_terminal(pod)]
+        now = self._environment.now()
+        pods = [
+            pod
+            for pod in self._pods.by_index(BY_NODE, name)
+            if not is_pod_terminal(pod) and not is_long_terminating(pod, now)
+        ]
         awaited = [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not is_expendable_pod(pod)]
         if node is None or not awaited:
             await self.delete_node(name)

@@ -28,6 +28,7 @@ from kube.kubelet.simulated.node_groups import (
     NodeGroup,
     find_node_group,
 )
+from kube.kubelet.simulated.node_templates import model_groups_on_adopted_nodes
 
 SCAN_QUEUE_KEY: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
@@ -72,7 +73,6 @@ class ClusterAutoscaler:
         self._environment = environment
         self._provider = provider
         self._all_groups = groups
-        self._groups = [group for group in groups if group.max is not None]
         self._options = options = options or AutoscalerOptions()
         listers = environment.listers
         self._snapshot = Snapshot(listers.lister, environment.rest, **profiles)
@@ -85,6 +85,10 @@ class ClusterAutoscaler:
         """The UIDs of the pods that already received a NotTriggerScaleUp event."""
         self._has_changed = self._is_scanning = False
         self._is_healthy = True
+
+    @property
+    def _groups(self) -> list[NodeGroup]:
+        return [group for group in self._all_groups if group.max is not None]
 
     def watches(self) -> Sequence[Watch[Any]]:
         others = (Watch[Any](kind, self._schedule_scan) for kind in _KINDS_USED_IN_SIMULATION)
@@ -128,6 +132,7 @@ class ClusterAutoscaler:
                 await self._actuator.delete_node(name)
         starting = {name: each.node for name, each in upcoming.items()}
         await snapshot.update()
+        self._all_groups = model_groups_on_adopted_nodes(self._all_groups, snapshot.nodes())
         members = self._nodes_by_group(starting)
         if not self._check_enough_nodes_ready(starting):
             self._planner.unneeded = {}

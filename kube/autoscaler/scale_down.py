@@ -7,12 +7,14 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from kube.api.helpers.pods import is_mirror_pod
+from kube.api.helpers.nodes import is_control_plane_node
+from kube.api.helpers.pods import AUTOSCALER_DAEMONSET_POD, is_mirror_pod
 from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.time import to_seconds
 from kube.autoscaler.scale_up import get_resource_amount, pod_age
 from kube.autoscaler.snapshot import Snapshot
 from kube.client.cache.lister import Lister
@@ -22,6 +24,7 @@ SAFE_TO_EVICT: Final = f"{_PREFIX}/safe-to-evict"
 SCALE_DOWN_DISABLED: Final = f"{_PREFIX}/scale-down-disabled"
 _SAFE_VOLUMES_ANNOTATION: Final = f"{_PREFIX}/safe-to-evict-local-volumes"
 _REPLICATING_OWNER_KINDS: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "StatefulSet"})
+_LONG_TERMINATING_SECONDS: Final = 30
 
 RECHECK_TIMEOUT: Final = 300.0
 """The seconds before an unremovable node is checked again (--unremovable-node-recheck-timeout)."""
@@ -34,20 +37,31 @@ _MAX_NEW_UNNEEDED_PER_SCAN: Final = 20
 def is_daemon_or_mirror_pod(pod: Pod) -> bool:
     """Returns whether the pod is a mirror or DaemonSet pod, which is deleted with its node instead of being moved."""
     owner = controller_of(pod.metadata)
-    return is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet")
+    is_daemon = owner is not None and owner.kind == "DaemonSet"
+    return is_daemon or is_mirror_pod(pod) or pod.metadata.annotations.get(AUTOSCALER_DAEMONSET_POD) == "true"
+
+
+def is_long_terminating(pod: Pod, now: float) -> bool:
+    """Returns whether the pod is so far past its grace period that its kubelet will probably never remove it."""
+    deleted, grace = pod.metadata.deletion_timestamp, pod.spec.termination_grace_period_seconds
+    return deleted is not None and (
+        to_seconds(deleted) + (30 if grace is None else grace) + _LONG_TERMINATING_SECONDS < now
+    )
 
 
 def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
+    """Returns the pods that need room on other nodes. A terminating pod needs none for itself."""
     return [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not pod.metadata.deletion_timestamp]
 
 
-def compute_node_utilization(snapshot: Snapshot, node: Node) -> float:
+def compute_node_utilization(snapshot: Snapshot, node: Node, now: float) -> float:
     """Returns the requested fraction of the node's GPUs or, without GPUs, the larger of the CPU and memory
     fractions.
     """
     allocatable = node.status.allocatable
     gpus = [name for name in allocatable if name.endswith("/gpu") and get_resource_amount(allocatable, name)]
-    requests = [snapshot.pod_requests(pod) for pod in snapshot.pods_on(node.metadata.name)]
+    pods = snapshot.pods_on(node.metadata.name)
+    requests = [snapshot.pod_requests(pod) for pod in pods if not is_long_terminating(pod, now)]
     return max(
         sum(each.get(resource, 0) for each in requests) / (get_resource_amount(allocatable, resource) or 1)
         for resource in gpus or (CPU, MEMORY)
@@ -63,8 +77,13 @@ def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> s
         return ""
     if owner is None or owner.kind not in _REPLICATING_OWNER_KINDS:
         return "is not replicated"
-    if pod.metadata.namespace == "kube-system" and not budgets and pod_age(pod, now) <= SYSTEM_POD_TIMEOUT:
-        return "is in kube-system and has no PodDisruptionBudget"
+    if pod.metadata.namespace == "kube-system" and not budgets:
+        # An old system pod is movable whatever the rules below would say.
+        return (
+            ""
+            if pod_age(pod, now) > SYSTEM_POD_TIMEOUT
+            else "is in kube-system and has no PodDisruptionBudget"
+        )
     if annotations.get(SAFE_TO_EVICT) == "false":
         return f"has the annotation {SAFE_TO_EVICT}=false"
     safe = annotations.get(_SAFE_VOLUMES_ANNOTATION, "").split(",")
@@ -97,7 +116,8 @@ class ScaleDownPlanner:
             node.metadata.name
             for node in candidates
             if node.metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
-            and compute_node_utilization(snapshot, node) <= self._threshold
+            and not is_control_plane_node(node.metadata.labels)
+            and compute_node_utilization(snapshot, node, now) <= self._threshold
         ]
         # Nodes that were unneeded in the previous scan go first, so that the choice is stable from scan to
         # scan.
@@ -133,7 +153,9 @@ class ScaleDownPlanner:
         snapshot = self._snapshot
         pods = pods_to_move(snapshot.pods_on(name))
         uids: list[str] = []
-        for pod in pods:
+        for pod in snapshot.pods_on(name):
+            if is_daemon_or_mirror_pod(pod) or is_long_terminating(pod, now):
+                continue
             budgets = self._find_matching_pdbs(pod)
             left = {
                 each.metadata.name: each.status.disruptions_allowed - disrupted[each.metadata.uid]
@@ -141,7 +163,7 @@ class ScaleDownPlanner:
             }
             if reason := find_eviction_blocker(pod, left, now):
                 return f"pod {pod.metadata.namespace}/{pod.metadata.name} {reason}"
-            uids += (each.metadata.uid for each in budgets)
+            uids += (each.metadata.uid for each in budgets if not pod.metadata.deletion_timestamp)
         mark = snapshot.savepoint()
         snapshot.remove_node(name)
         if (stuck := await snapshot.schedule_until_first_failure(pods, destinations)) is not None:

@@ -56,7 +56,7 @@ class SimulatedCloudProvider:
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
         for zone, usual in zip(zones, self._unused_node_configs(), strict=False):
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
-            self._launch_machine(group.config(name, zone, usual), draw_if_distribution(group.boot, self._rng))
+            self.launch_machine(group.config(name, zone, usual), draw_if_distribution(group.boot, self._rng))
 
     def restart_autoscaled_nodes(self, nodes: Iterable[Node]) -> None:
         """Start the machines of the Nodes that were added in an earlier run of the cluster."""
@@ -65,7 +65,7 @@ class SimulatedCloudProvider:
             name, zone = node.metadata.name, node.metadata.labels.get(ZONE_LABEL, "")
             group = find_node_group(self._groups, name, {})
             if group is not None and group.max is not None and name not in self._addresses:
-                self._launch_machine(group.config(name, zone, next(unused)), 0.0)
+                self.launch_machine(group.config(name, zone, next(unused)), 0.0)
 
     async def delete(self, name: str) -> None:
         self.upcoming.pop(name, None)
@@ -82,7 +82,7 @@ class SimulatedCloudProvider:
         if number.isdecimal():
             self._last[group] = max(int(number), self._last.get(group, -1))
 
-    def _launch_machine(self, config: KubeletConfig, boot: float) -> None:
+    def launch_machine(self, config: KubeletConfig, boot: float) -> None:
         if not self._tasks.closed:
             self._record_node_ip_and_index(config)
             self.upcoming[config.node_name] = UpcomingNode(

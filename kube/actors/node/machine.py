@@ -26,7 +26,12 @@ from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.runtime_helper import RuntimeHelper
-from kube.kubelet.node.state import NodeState, SimulatedUsageSource, SimulationAnnotationProvider
+from kube.kubelet.node.state import (
+    NodeState,
+    SimulatedUsageSource,
+    SimulationAnnotationProvider,
+    VolumeAttacher,
+)
 from kube.kubelet.objects.manager import MAX_NAMESPACES, ReferencedObjectReader
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodWorkerTable
@@ -69,6 +74,7 @@ class SimulatedNodes:
         self.chance = rng
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
         self.declared = SimulatedUsageSource()
+        self.attacher: VolumeAttacher | None = None
         self.resumed: dict[str, list[Pod]] = {}
         """The pods restored from a snapshot, by node name. Their containers already exist when the node first
         starts.
@@ -170,6 +176,7 @@ class KubeletNode(ABC):
             registrar=nodes.client,
             simulation=scripts,
             declared=declared,
+            attacher=nodes.attacher,
             first_range=first_range,
         )
 

@@ -28,6 +28,7 @@ KUBELET_PORT: Final = 10250
 """The default port of a kubelet's server."""
 _ROLE_PREFIX: Final = "node-role.kubernetes.io/"
 _ROLE_LABEL: Final = "kubernetes.io/role"
+_CONTROL_PLANE_ROLES: Final = ("control-plane", "controlplane", "etcd", "master")
 
 
 def topology_labels(node: Node) -> dict[str, str]:
@@ -59,6 +60,13 @@ def get_node_roles(node: Node) -> tuple[str, ...]:
         elif key == _ROLE_LABEL and value:
             found.add(value)
     return tuple(sorted(found))
+
+
+def is_control_plane_node(labels: Mapping[str, str]) -> bool:
+    """Returns whether a node with these labels runs the control plane or etcd."""
+    return any(
+        _ROLE_PREFIX + role in labels or labels.get(_ROLE_LABEL) == role for role in _CONTROL_PLANE_ROLES
+    )
 
 
 def zone_key(labels: Mapping[str, str]) -> str:

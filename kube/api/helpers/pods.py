@@ -26,6 +26,8 @@ POD_READY: Final = "Ready"
 POD_INITIALIZED: Final = "Initialized"
 CONTAINERS_READY: Final = "ContainersReady"
 POD_READY_TO_START_CONTAINERS: Final = "PodReadyToStartContainers"
+AUTOSCALER_DAEMONSET_POD: Final = "cluster-autoscaler.kubernetes.io/daemonset-pod"
+"""The annotation that makes the node autoscaler treat a pod as that of a DaemonSet."""
 DISRUPTION_TARGET: Final = "DisruptionTarget"
 
 MIRROR_POD_ANNOTATION: Final = "kubernetes.io/config.mirror"

@@ -8,8 +8,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import Container, Pod
+from kube.api.types.core_v1 import Container, LifecycleHandler, Pod
 from kube.api.types.core_v1 import PodStatus as ApiPodStatus
+from kube.base.clock import Clock
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -35,7 +36,8 @@ _NO_OP_TIMER: Final = nullcontext()
 
 class RuntimeHelper:
     """Performs the runtime-specific steps of a pod's lifecycle. This base class is for simulated containers,
-    which have no files, hooks or cgroups. The subclasses are in ``kube.kubelet.runtimes``.
+    which have no files or cgroups, and run no hook but a preStop ``sleep``. The subclasses are in
+    ``kube.kubelet.runtimes``.
 
     The ``script`` argument is a function that returns the annotations that control a pod's simulated
     containers. The async methods raise RuntimeServiceError. In subclasses, they may also raise ApiError,
@@ -43,8 +45,13 @@ class RuntimeHelper:
     """
 
     def __init__(
-        self, runtime: RuntimeService, images: ImageService, script: Callable[[Pod], Mapping[str, str]]
+        self,
+        runtime: RuntimeService,
+        images: ImageService,
+        script: Callable[[Pod], Mapping[str, str]],
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._runtime = runtime
         self._images = images
         self._script = script
@@ -149,7 +156,12 @@ class RuntimeHelper:
 
     async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:
         """Runs the container's preStop hook and returns its duration in seconds."""
-        return 0.0
+        hook = find_pre_stop_hook(pod, known)
+        if hook is None or hook.sleep is None:
+            return 0.0
+        seconds = min(float(hook.sleep.seconds), grace)
+        await self._clock.sleep(seconds)
+        return seconds
 
     async def probe(
         self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
@@ -182,6 +194,14 @@ class RuntimeHelper:
 
     def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
         """Updates the metrics when the pod worker writes a new status."""
+
+
+def find_pre_stop_hook(pod: Pod, known: ContainerStatus) -> LifecycleHandler | None:
+    """Returns the container's preStop hook, or None if it has none or is not running."""
+    for each in all_containers(pod.spec):
+        if each.lifecycle is not None and each.name == known.name and known.state is ContainerState.RUNNING:
+            return each.lifecycle.pre_stop
+    return None
 
 
 def _container_names(pod: Pod) -> tuple[str, ...]:

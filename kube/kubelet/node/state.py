@@ -35,6 +35,13 @@ class SimulatedUsageSource(Struct):
     of: UsageProvider | None = None
 
 
+class VolumeAttacher(Protocol):
+    async def attach_pod_volumes(self, pod: Pod, wake: Callable[[str], None]) -> list[str]:
+        """Attaches the pod's disks to its node. Returns a message for each disk that another node holds, and
+        calls ``wake`` with the pod's uid when that disk is detached. Raises ApiError.
+        """
+
+
 class SimulationAnnotationProvider(Protocol):
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
@@ -59,6 +66,7 @@ class NodeState:
         registrar: TypedClient | None = None,
         simulation: SimulationAnnotationProvider | None = None,
         declared: SimulatedUsageSource | None = None,
+        attacher: VolumeAttacher | None = None,
         first_range: str = "",
     ) -> None:
         self.config = config
@@ -70,6 +78,8 @@ class NodeState:
         self.registrar = registrar
         """The client that registers the Node. Unlike the kubelet's client, it may set restricted labels."""
         self.declared = declared
+        self.attacher = attacher
+        """If it is None, pods start without waiting for their volumes to be attached."""
         self.first_range = first_range
         """The pod CIDR for the Node's first registration, or "". It is used only once, because another node
         may take the CIDR later.
@@ -96,7 +106,7 @@ class NodeState:
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
         # The caller must pass ``helper`` if containers need files on disk.
-        self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
+        self.helper = RuntimeHelper(runtime, images, self.script, clock) if helper is None else helper(self)
 
     def on_kubelet_start(self, objects: PodDependencyWatcher) -> None:
         """Resets the resource accounting when a kubelet starts."""

@@ -82,7 +82,7 @@ class PodDependencyWatcher:
         self._client = client
         self._host = host
         self._rng = rng
-        self._on_change = changed
+        self.notify_pod = changed
         self._waits: dict[Key, _PodsWaitingForObject] = {}
 
     def notify_pod_on_object_change(
@@ -129,7 +129,7 @@ class PodDependencyWatcher:
         if any(wait.pods.values()) if found is None else found.metadata.resource_version != key[-1]:
             self._stop_watch(key)
             for uid in wait.pods:
-                self._on_change(uid)
+                self.notify_pod(uid)
 
     def forget_pod(self, uid: str) -> None:
         """Stops the watches that were started for the pod with this UID."""

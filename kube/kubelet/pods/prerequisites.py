@@ -43,12 +43,18 @@ class VolumeChecker:
         now = node.clock.now()
         if now < self._due:
             return self._due
-        complaints = await _collect_volume_errors(pod, volumes, node.objects)
+        reason, complaints = (
+            events.FAILED_MOUNT_VOLUME,
+            await _collect_volume_errors(pod, volumes, node.objects),
+        )
+        if not complaints and node.attacher is not None:
+            reason = events.FAILED_ATTACH_VOLUME
+            complaints = await node.attacher.attach_pod_volumes(pod, node.objects.notify_pod)
         if not complaints:
             return None
         reference = events.pod_reference(pod)
         for complaint in complaints:
-            node.record_warning(reference, events.FAILED_MOUNT_VOLUME, complaint)
+            node.record_warning(reference, reason, complaint)
         if self._attempts is None:
             self._attempts = BackoffState(MOUNT_RETRY)
         self._due = now + self._attempts.next()

@@ -24,7 +24,7 @@ V = TypeVar("V", bound=VolumeManager)
 
 class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
     def __init__(self, node: NodeState, volumes: V) -> None:
-        super().__init__(node.runtime, node.images, node.script)
+        super().__init__(node.runtime, node.images, node.script, node.clock)
         self._node = node
         self._volumes = volumes
 

@@ -70,7 +70,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     priority: int = 0
     """The group's priority. The autoscaler's ``priority`` expander scales up the group with the highest value."""
     adopt: Mapping[str, str] = EMPTY_MAP
-    """Labels that select existing nodes to include in the group, such as nodes loaded from a cluster dump."""
+    """Labels that select existing nodes to include in the group, such as nodes loaded from a cluster dump.
+    The autoscaler then adds nodes like them.
+    """
 
     def __post_init__(self) -> None:
         self._validate_autoscaling_fields()
@@ -131,9 +133,17 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 
 
+def split_replacement_name(name: str) -> tuple[str, int]:
+    """Splits ``web-3-r2``, the second replacement of a node in upgrades, into ``web-3`` and 2. The number is 0
+    for any other name.
+    """
+    original, _, number = name.rpartition("-r")
+    return (original, int(number)) if original and number.isdecimal() else (name, 0)
+
+
 def find_node_group(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) -> NodeGroup | None:
     """Returns the group that a node with this name and these labels belongs to, if any."""
-    prefix, _, number = name.rpartition("-")
+    prefix, _, number = split_replacement_name(name)[0].rpartition("-")
     adopter = None
     for group in groups:
         if group.name == prefix and number.isdecimal():

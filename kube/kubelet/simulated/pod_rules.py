@@ -76,7 +76,9 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return (
             all(matches_wildcard(pattern, text) for pattern, text in patterns)
             and (not self.labels or labels.parse_label_selector(str(self.labels)).matches(meta.labels))
-            and (not self.owner or any(matches_wildcard(self.owner, owner) for owner in _owner_names(pod)))
+            and (
+                not self.owner or any(matches_wildcard(self.owner, owner) for owner in iter_owner_names(pod))
+            )
             and (not self.image or any(self._matches_image(each) for each in all_containers(pod.spec)))
         )
 
@@ -109,7 +111,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
                 yield from ((key, each.name, text) for each in containers if self._matches_image(each))
 
 
-def _owner_names(pod: Pod) -> Iterator[str]:
+def iter_owner_names(pod: Pod) -> Iterator[str]:
     """Yields the pod's owners as ``KIND/NAME``. This includes indirect owners, such as a Deployment or
     CronJob.
     """
