@@ -56,6 +56,17 @@ class InheritedClusterSettings(Struct, frozen=True, kw_only=True, omit_defaults=
     service_cluster_ip_range: str | None = None
 
 
+class DumpGaps(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What is known to be missing from an imported dump. ``kube.snapshots.marks`` covers single objects."""
+
+    is_cluster_info: bool = False
+    """Whether ``kubectl cluster-info dump`` wrote the dump, which leaves out many kinds."""
+    only_namespaces: tuple[str, ...] = ()
+    """The dump's namespaces if the tool that wrote it has left out the others, and otherwise empty."""
+    unread: tuple[str, ...] = ()
+    """The objects and files that could not be read, and may be pods, nodes or what decides where pods run."""
+
+
 class SnapshotContents(Struct, frozen=True, kw_only=True):
     """The data in a snapshot. New fields need a default, so that files from older releases remain readable."""
 
@@ -70,6 +81,7 @@ class SnapshotContents(Struct, frozen=True, kw_only=True):
     settings: InheritedClusterSettings = InheritedClusterSettings()
     time: float = 0.0
     """The cluster's wall clock time when the snapshot was taken."""
+    gaps: DumpGaps = DumpGaps()
 
 
 def encode(contents: SnapshotContents) -> bytes:

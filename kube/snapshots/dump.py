@@ -14,6 +14,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.apiextensions.served_resources import is_crd_served, iter_served_custom_resources
+from kube.api.helpers.pods import AUTOSCALER_DAEMONSET_POD
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,
@@ -26,7 +27,7 @@ from kube.api.types.core_v1 import Service
 from kube.api.types.networking_v1 import ServiceCIDR
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import controller_of, with_metadata
 from kube.apimachinery.version import version_priority
 from kube.apiserver.storage.codec import Codec
 from kube.base import text as texts
@@ -34,6 +35,7 @@ from kube.sdk import sources
 from kube.snapshots import nodes, stand_ins, workloads
 from kube.snapshots.contents import PROCESS_LEASE_PREFIXES, InheritedClusterSettings, SnapshotContents
 from kube.snapshots.inventory import DumpInventory, namespaced_name
+from kube.snapshots.marks import ABSENT_OWNER
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
@@ -188,9 +190,13 @@ def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
     for obj in inventory.all():
         owners = obj.metadata.owner_references
         if missing := [each for each in owners if each.uid not in uids]:
-            inventory.put(
-                with_metadata(obj, "owner_references", tuple(each for each in owners if each.uid in uids))
-            )
+            owner, marks = controller_of(obj.metadata), {}
+            if owner is not None and owner in missing:
+                marks[ABSENT_OWNER] = f"{owner.kind}/{owner.name}"
+                if owner.kind == "DaemonSet":
+                    marks[AUTOSCALER_DAEMONSET_POD] = "true"
+            kept = with_metadata(obj, "owner_references", tuple(each for each in owners if each.uid in uids))
+            inventory.put(with_metadata(kept, "annotations", {**obj.metadata.annotations, **marks}))
             for each in missing:
                 sentence = (
                     f"Left out the references to owners of the kind {each.kind} that the dump lacks, from"

@@ -3,9 +3,10 @@ does no I/O.
 """
 
 from collections.abc import Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from kube.api.resources import Resource, build_builtin_resource_table
+from kube.apimachinery.meta.v1 import ObjectMeta
 
 T = TypeVar("T")
 
@@ -27,9 +28,11 @@ class DumpInventory:
     def remove(self, obj: Any) -> None:
         del self.stored[self._storage_key(obj)]
 
-    def __contains__(self, obj: Any) -> bool:
-        """Whether there is an object with the same kind and name."""
-        return self._storage_key(obj) in self.stored
+    def get(self, kind: type[T], namespace: str, name: str) -> T | None:
+        """Returns the object of a built-in kind, or None if the dump lacks it."""
+        build: Any = kind
+        found = self.stored.get(self._storage_key(build(metadata=ObjectMeta(name=name, namespace=namespace))))
+        return None if found is None else cast("T", found[1])
 
     def all(self) -> list[Any]:
         return [obj for _, obj in self.stored.values()]
