@@ -42,7 +42,11 @@ class ClusterObserver:
         self._tasks = tasks
         self._has_gaps = asyncio.Event()
 
-    async def start(self, on_node: Callable[[float, Node | None, Node | None], None]) -> Lister[Pod]:
+    async def start(
+        self,
+        on_node: Callable[[float, Node | None, Node | None], None],
+        on_pod: Callable[[float, Pod | None, Pod | None], None],
+    ) -> Lister[Pod]:
         """Starts the informers, owners before dependents. Returns the pod lister once all existing objects
         have been processed.
         """
@@ -52,7 +56,7 @@ class ClusterObserver:
         for kind in CONTROLLERS:
             await self._start_informer(kind, measured.tracker.on_controller_change)
         await self._start_informer(Event, measured.on_event_change)
-        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change)
+        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change, on_pod)
         measured.collector.has_begun = True
         measured.tracker.record_initial_state(self._cluster.system.clock.now())
         self._tasks.start(self._diagnose_availability_gaps(), name="causes")

@@ -30,6 +30,7 @@ from kube.simulation.scenario.inputs.shared_load import compute_container_cpu_us
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import object_reference
 from kube.simulation.scenario.steps import FIELD_MANAGER, AdminActionRunner
+from kube.simulation.scenario.virtual_cluster import ScenarioCluster
 from kube.why.evidence import Finding
 
 _VALIDATION_ERROR_CODES: Final = (400, 422)
@@ -60,7 +61,7 @@ class ScenarioExecutor:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ScenarioCluster,
         loaded: LoadedScenario,
         rng: SeededRandom,
         measured: ScenarioMeasurements,
@@ -148,7 +149,8 @@ class ScenarioExecutor:
             self._cluster.node_parts(default_node_config(0)).declared.of = self._get_container_usage
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
-        """Applies the scenario's current and future node failures to a node that the autoscaler has added."""
+        """Applies the scenario's current and future node failures to a node that has been added."""
+        self._cluster.volumes.on_node_change(old, new)
         if old is None and new is not None and self._start_time is not None:
             node = self._cluster.nodes.get(new.metadata.name)
             plans = [
@@ -158,6 +160,9 @@ class ScenarioExecutor:
             ]
             if node is not None:
                 self._failures.schedule_for_node(node, plans, self._rng)
+
+    def on_pod_change(self, _: float, old: Pod | None, new: Pod | None) -> None:
+        self._cluster.volumes.on_pod_change(old, new)
 
     def _get_container_usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
         name, ready = self._tracker.get_workload_readiness(pod)
@@ -171,12 +176,12 @@ class ScenarioExecutor:
         }
 
     async def _run_steps(self, steps: AdminActionRunner) -> None:
-        """Executes the steps in time order, with ties in file order. Drains run in the background and don't
-        delay later steps.
+        """Executes the steps in time order, with ties in file order. Steps that drain nodes run in the
+        background and don't delay later steps.
         """
         for index, step in sorted(enumerate(self._loaded.scenario.steps), key=lambda item: item[1].at):
             await self._sleep_until(step.at)
-            if step.action == "drain":
+            if step.action in ("drain", "interrupt", "upgrade"):
                 self._tasks.start(steps.run(index, step), name=step.description)
             else:
                 await steps.run(index, step)

@@ -275,6 +275,10 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """
     impacts: tuple[DrainImpact, ...] = ()
     """The effect on each workload of draining ``node``. Set only when nodes are drained one at a time."""
+    destroyed: tuple[str, ...] = ()
+    """The pods that the step has evicted or removed, and that no controller creates again."""
+    lost_data: tuple[str, ...] = ()
+    """The emptyDir volumes that the step has deleted with their pods, such as ``pod/web-1: emptyDir cache``."""
 
 
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):

@@ -36,6 +36,7 @@ from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Outage, Result,
 from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
+    ScenarioCluster,
     VirtualCluster,
     virtual_kubelet_configs,
 )
@@ -164,7 +165,7 @@ class ScenarioRun:
         except SnapshotError as error:
             raise self.loaded.build_field_error(("from",), str(error)) from None
 
-    def _create_cluster(self, *, is_virtual: bool) -> Cluster:
+    def _create_cluster(self, *, is_virtual: bool) -> ScenarioCluster:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
@@ -172,7 +173,8 @@ class ScenarioRun:
             # off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
-        return (VirtualCluster if is_virtual else Cluster)(
+        return (VirtualCluster if is_virtual else ScenarioCluster)(
+            loaded,
             snapshot=snapshot,
             nodes=tuple(virtual_kubelet_configs(loaded)) if is_virtual else loaded.initial_kubelet_configs(),
             node_groups=scenario.nodes,
@@ -187,14 +189,14 @@ class ScenarioRun:
             scheduler_config=loaded.scheduler,
         )
 
-    async def _execute_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
+    async def _execute_scenario(self, cluster: ScenarioCluster, tasks: TaskOwner, clock: str) -> Result:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
         player = ScenarioExecutor(
             cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
         )
         await player.create_prerequisites()
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
-        pods = await observer.start(player.on_node_change)
+        pods = await observer.start(player.on_node_change, player.on_pod_change)
         steps = AdminActionRunner(
             cluster,
             loaded,

@@ -1,28 +1,40 @@
 """Executes a scenario's steps through the API, as an administrator would."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from math import inf
 from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.helpers.nodes import is_control_plane_node, is_node_ready
 from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
+from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import Eviction, PodDisruptionBudget
 from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apimachinery.labels import parse_selector_or_match_nothing
-from kube.apimachinery.meta.accessor import controller_of
+from kube.apimachinery.meta.accessor import controller_of, has_condition
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.chance import SeededRandom
+from kube.base.tasks import TaskOwner
 from kube.client.cache.lister import Lister
-from kube.cluster.cluster import Cluster
+from kube.cri.simulated.distributions import draw_if_distribution
+from kube.kubelet.simulated.node_groups import (
+    MAX_NODE_PROVISION_SECONDS,
+    find_node_group,
+    split_replacement_name,
+)
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
-from kube.simulation.scenario.names import format_name_list, object_reference
+from kube.simulation.scenario.names import format_name_list, format_reference, object_reference
 from kube.simulation.scenario.result import DrainImpact, StepResult, list_availability_gap_causes
+from kube.simulation.scenario.virtual_cluster import ScenarioCluster
+from kube.snapshots.marks import get_original_controller_kind
 
 FIELD_MANAGER: Final = "kube-simulate"
 _EVICTION_RETRY_SECONDS: Final = 5.0
@@ -30,6 +42,11 @@ _EVICTION_RETRY_SECONDS: Final = 5.0
 _POLL_SECONDS: Final = 1.0
 _DEFAULT_DRAIN_TIMEOUT_SECONDS: Final = 600.0
 """The default per-node timeout of a node-by-node drain, in seconds."""
+_DEFAULT_NOTICE_SECONDS: Final = 120.0
+"""The notice that EC2 gives before it interrupts a spot instance."""
+_DEFAULT_BOOT_SECONDS: Final = 120.0
+_MAX_ORIGINAL_NAME_LENGTH: Final = 58
+"""A replacement's name must fit into the 63 characters of its hostname label."""
 _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
 """The controller kinds that replace an evicted pod."""
 
@@ -39,7 +56,7 @@ class AdminActionRunner:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ScenarioCluster,
         loaded: LoadedScenario,
         measured: ScenarioMeasurements,
         *,
@@ -57,6 +74,9 @@ class AdminActionRunner:
         self._pods = pods
         self._now = now
         self._explain_pod_scheduling = explain
+        self._replacements: Counter[str] = Counter()
+        """How often each original node has been replaced."""
+        self._rng = SeededRandom(cluster.config.seed or 0).fork("steps")
 
     async def run(self, index: int, step: AdminAction) -> None:
         """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario continues."""
@@ -99,16 +119,51 @@ class AdminActionRunner:
             if not nodes:
                 raise LookupError("no such node exists at that time")
             if step.each:
-                return await self._drain_one_by_one(nodes, step)
+                return await self._drain_one_by_one(nodes, step, entry)
+            if step.upgrade is not None:
+                return await self._upgrade(nodes, step, entry)
             names = [node.metadata.name for node in nodes]
+            if step.interrupt is not None:
+                notice = _DEFAULT_NOTICE_SECONDS if step.notice is None else step.notice
+                return await self._interrupt(names, entry, self._now() + notice)
             if step.drain is not None:
                 return await self._drain(names, entry, self._now() + (step.timeout or inf))
             for name in names:
-                await self._remove_node(name)
+                await self._remove_node(name, entry)
         return True
 
-    async def _remove_node(self, name: str) -> None:
+    def _record_destruction(self, pod: Pod, entry: int) -> None:
+        """Records what is lost with the pod: the pod itself if it has no controller, and its emptyDir volumes."""
+        if is_pod_terminal(pod) or not _is_evicted_by_drain(pod):
+            return
+        name = object_reference(pod)
+        directories = [each.name for each in pod.spec.volumes if each.empty_dir is not None]
+        self._add_losses(
+            entry,
+            destroyed=() if get_original_controller_kind(pod) else (name,),
+            lost_data=(f"{name}: emptyDir {', '.join(directories)}",) if directories else (),
+        )
+
+    def _add_losses(self, entry: int, *, destroyed: Sequence[str], lost_data: Sequence[str]) -> None:
+        if destroyed or lost_data:
+            before = self.results[entry]
+            self._update_step_result(
+                entry,
+                destroyed=tuple(dict.fromkeys((*before.destroyed, *destroyed))),
+                lost_data=tuple(dict.fromkeys((*before.lost_data, *lost_data))),
+            )
+
+    def _finish_node_entry(self, entry: int, whole: int, *, completed: bool) -> None:
+        """Ends the entry of one node, and adds its losses to the entry of the whole step."""
+        self._update_step_result(entry, end=self._now(), completed=completed)
+        self._add_losses(
+            whole, destroyed=self.results[entry].destroyed, lost_data=self.results[entry].lost_data
+        )
+
+    async def _remove_node(self, name: str, entry: int) -> None:
         """Removes a node as a cloud provider would. Its pods remain in the API until PodGC deletes them."""
+        for pod in await self._list_pods_on_node(name):
+            self._record_destruction(pod, entry)
         with suppress(KeyError):  # the node is already powered off
             await self._cluster.kill_node(name)
         with suppress(NotFoundError):
@@ -174,6 +229,7 @@ class AdminActionRunner:
                 blocker=self._measured.tracker.get_workload_readiness(pod)[0],
             )
             return False
+        self._record_destruction(pod, entry)
         return True
 
     async def _describe_pdbs(self, pod: Pod) -> str:
@@ -189,12 +245,87 @@ class AdminActionRunner:
         ]
         return f"Its PodDisruptionBudgets are {format_name_list(names)}." if names else ""
 
+    # Spot interruptions and upgrades
+
+    async def _interrupt(self, nodes: Sequence[str], entry: int, deadline: float) -> bool:
+        """Drains the nodes as a termination handler would, and removes them at the deadline in any case.
+        Returns whether their pods had left by then.
+        """
+        is_drained = deadline <= self._now() or await self._drain(nodes, entry, deadline)
+        await asyncio.sleep(max(deadline - self._now(), 0))
+        if not is_drained:
+            why = f"The notice ended before all pods had left. {self.results[entry].obstacle}"
+            self._update_step_result(entry, obstacle=why)
+        for name in nodes:
+            await self._remove_node(name, entry)
+        return is_drained
+
+    async def _upgrade(self, nodes: Sequence[Node], step: AdminAction, whole: int) -> bool:
+        """Replaces the nodes, maxSurge plus maxUnavailable at a time, as managed node pools do. The upgrade
+        stops at a node that can't be drained. Returns whether all nodes were replaced.
+        """
+        if own := [node.metadata.name for node in nodes if is_control_plane_node(node.metadata.labels)]:
+            raise LookupError(
+                f"only workers can be upgraded: select nodes other than {format_name_list(own)}"
+            )
+        queue, failed = deque(nodes), list[str]()
+
+        async def replace_nodes(*, surges: bool) -> None:
+            while queue and not failed:
+                node = queue.popleft()
+                entry = self._add_step_result(f"upgrade {node.metadata.name}", node.metadata.name)
+                is_replaced = await self._replace_node(node, step, entry, surges=surges)
+                self._finish_node_entry(entry, whole, completed=is_replaced)
+                if not is_replaced:
+                    failed.append(node.metadata.name)
+
+        surge, unavailable = step.count_upgrade_slots(len(nodes))
+        async with TaskOwner("upgrade") as tasks:
+            slots = [replace_nodes(surges=slot < surge) for slot in range(surge + unavailable)]
+            await asyncio.gather(*(tasks.start(each, name="slot") for each in slots))
+        if failed:
+            left = f"{len(queue) + len(failed):,} of {len(nodes):,} nodes were not replaced"
+            self._update_step_result(whole, obstacle=f"It stopped at {format_name_list(failed)}, so {left}")
+        return not failed
+
+    async def _replace_node(self, node: Node, step: AdminAction, entry: int, *, surges: bool) -> bool:
+        """Replaces one node. With ``surges``, the new node is Ready before the old one is drained."""
+        name = node.metadata.name
+        try:
+            await self._client.get(Node, name)
+        except NotFoundError:  # the autoscaler or another step has removed it
+            return True
+        if surges and not await self._add_replacement(node, step, entry):
+            return False
+        if not await self._drain(
+            [name], entry, self._now() + (step.timeout or _DEFAULT_DRAIN_TIMEOUT_SECONDS)
+        ):
+            await self._cordon(name, unschedulable=node.spec.unschedulable)
+            return False
+        await self._remove_node(name, entry)
+        return surges or await self._add_replacement(node, step, entry)
+
+    async def _add_replacement(self, node: Node, step: AdminAction, entry: int) -> bool:
+        """Starts a node like this one. Returns whether it has become Ready in time."""
+        original, number = split_replacement_name(node.metadata.name)
+        number = self._replacements[original] = max(number, self._replacements[original]) + 1
+        name = f"{original[-_MAX_ORIGINAL_NAME_LENGTH:].lstrip('.-')}-r{number}"
+        group = find_node_group(self._loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
+        usual = draw_if_distribution((group and group.boot) or _DEFAULT_BOOT_SECONDS, self._rng)
+        deadline = self._now() + MAX_NODE_PROVISION_SECONDS
+        await self._cluster.launch_node_like(node, name, usual if step.boot is None else step.boot)
+        while self._now() < deadline:
+            with suppress(NotFoundError):
+                if is_node_ready(await self._client.get(Node, name)):
+                    return True
+            await asyncio.sleep(_POLL_SECONDS)
+        self._update_step_result(entry, obstacle=f"The new node {name} did not become Ready")
+        return False
+
     # Node-by-node drains
 
-    async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction) -> bool:
-        """Drains the nodes one at a time, and returns whether all drains succeeded. If the step removes the
-        nodes (``each: remove``), always returns True.
-        """
+    async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction, whole: int) -> bool:
+        """Drains the nodes one at a time, and returns whether that succeeded for all of them."""
         removes, completed = step.each == "remove", True
         for node in sorted(nodes, key=self._node_removal_sort_key) if removes else nodes:
             name = node.metadata.name
@@ -202,8 +333,8 @@ class AdminActionRunner:
             is_done = await self._drain_single_node(
                 node, entry, step.timeout or _DEFAULT_DRAIN_TIMEOUT_SECONDS, removes=removes
             )
-            self._update_step_result(entry, end=self._now(), completed=is_done)
-            completed &= is_done or removes
+            self._finish_node_entry(entry, whole, completed=is_done)
+            completed &= is_done
         return completed
 
     def _node_removal_sort_key(self, node: Node) -> tuple[int, float]:
@@ -214,33 +345,58 @@ class AdminActionRunner:
     async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
-        if removes and (
-            bound := [
-                object_reference(pod)
-                for pod in await self._list_pods_on_node(name)
-                if _would_not_be_recreated(pod)
-            ]
-        ):
+        if removes and is_control_plane_node(node.metadata.labels):
+            self._update_step_result(entry, obstacle="It belongs to the control plane")
+            return False
+        pods = await self._list_pods_on_node(name)
+        if removes and (bound := [object_reference(pod) for pod in pods if _would_not_be_recreated(pod)]):
             self._update_step_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
             return False
         losses = windows[entry] = {}
         waiting, deadline = len(self._measured.collector.waiting), self._now() + timeout
+        earlier = {pod.metadata.uid for pod in self._pods.list()} if removes else set()
         is_drained = await self._drain([name], entry, deadline)
-        is_recovered = await self._wait_for_recovery(losses, waiting, deadline)
+        stuck = await self._wait_for_job_pods(pods, earlier, deadline) if removes and is_drained else ""
+        is_recovered = await self._wait_for_recovery(losses, waiting, deadline) and not stuck
         impacts = [await self._measure_impact(replicas, losses) for replicas in list(losses)]
         self._update_step_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
         if removes and is_drained and is_recovered:
-            await self._remove_node(name)
+            await self._remove_node(name, entry)
         else:
             # Blame the workload that did not recover, even if a PodDisruptionBudget blocked the drain. The
             # workload is the root cause.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
-                self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
+                self._update_step_result(
+                    entry, obstacle=next(short, stuck or "Other nodes have no room for its pods")
+                )
             await self._cordon(name, unschedulable=node.spec.unschedulable)
             await self._wait_for_recovery(losses, waiting, self._now() + timeout)
         del windows[entry]
         return is_drained and (is_recovered or not removes)
+
+    async def _wait_for_job_pods(self, evicted: Sequence[Pod], earlier: set[str], deadline: float) -> str:
+        """Waits until the Jobs have replaced their evicted pods, which they do only after a back-off, and the
+        new pods have nodes. ``earlier`` holds the uids of all pods before the drain. Returns the obstacle, or "".
+        """
+        for (namespace, name), lost in _count_job_pods(
+            pod for pod in evicted if not is_pod_terminal(pod)
+        ).items():
+            while True:
+                pods = self._pods.objects_in_namespace(namespace).values()
+                placed = (pod for pod in pods if pod.spec.node_name and pod.metadata.uid not in earlier)
+                try:
+                    conditions = (await self._client.get(Job, name, namespace=namespace)).status.conditions
+                except NotFoundError:
+                    break
+                if _count_job_pods(placed)[namespace, name] >= lost or has_condition(conditions, "Complete"):
+                    break
+                if has_condition(conditions, "Failed"):
+                    return f"{format_reference(namespace, 'Job', name)} fails if its pod is evicted"
+                if self._now() >= deadline:
+                    return f"No other node has taken the pods of {format_reference(namespace, 'Job', name)}"
+                await asyncio.sleep(_POLL_SECONDS)
+        return ""
 
     async def _wait_for_recovery(self, losses: Losses, waiting: int, deadline: float) -> bool:
         """Waits until the workloads in ``losses`` have regained their ready replicas and at most ``waiting``
@@ -273,9 +429,14 @@ def _has_regained_ready_replicas(replicas: WorkloadAvailabilityStats, losses: Lo
     return replicas.ready >= min(losses[replicas].before, replicas.desired)
 
 
+def _count_job_pods(pods: Iterable[Pod]) -> Counter[tuple[str, str]]:
+    """Counts the pods of each Job, by its namespace and name."""
+    owners = ((pod.metadata.namespace, controller_of(pod.metadata)) for pod in pods)
+    return Counter((namespace, owner.name) for namespace, owner in owners if owner and owner.kind == "Job")
+
+
 def _is_evicted_by_drain(pod: Pod) -> bool:
-    owner = controller_of(pod.metadata)
-    return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
+    return not is_mirror_pod(pod) and get_original_controller_kind(pod) != "DaemonSet"
 
 
 def _would_not_be_recreated(pod: Pod) -> bool:
@@ -285,6 +446,8 @@ def _would_not_be_recreated(pod: Pod) -> bool:
     owner = controller_of(pod.metadata)
     if is_mirror_pod(pod):
         return pod.metadata.labels.get("tier") == "control-plane"
-    return not is_pod_terminal(pod) and (
-        owner is None or owner.kind not in (*_REPLACING_CONTROLLERS, "DaemonSet")
+    return (
+        not is_pod_terminal(pod)
+        and _is_evicted_by_drain(pod)
+        and (owner is None or owner.kind not in _REPLACING_CONTROLLERS)
     )

@@ -1,18 +1,26 @@
-"""The cluster for scenarios that run on simulated time. It skips work that can't affect the scenario."""
+"""The clusters that scenarios run on: one for real time, and one for virtual time that skips needless work."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import count
 from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
+from kube.actors.node.machine import SimulatedNodes
 from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.core_v1 import Node, Pod
 from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.cluster.cluster import Cluster
+from kube.cluster.config import default_node_config
 from kube.kubelet.config import AlwaysHealthyNodeConfig, KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
+from kube.kubelet.simulated.node_templates import build_config_like
+from kube.simulation.scenario.attachments import SingleNodeVolumes
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.inputs.omissions import KWOK
 
@@ -27,6 +35,8 @@ such as admission policies, could interfere with heartbeats.
 """
 
 _ENDLESS_WATCH_TIMEOUT_SECONDS: Final = 10**9
+_FIRST_ADDED_NODE_NUMBER: Final = 20_000
+"""A node's number determines its IP address. Node groups count from 0."""
 
 DISABLED_CONTROLLERS: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
 """The controllers that are disabled in virtual time. Nothing connects to Services in a simulation, and these
@@ -34,7 +44,62 @@ controllers are slow: each pod change makes them scan all of a Service's pods.
 """
 
 
-class VirtualCluster(Cluster):
+class ScenarioCluster(Cluster):
+    """A cluster that stands in for the webhooks, CSI drivers and cloud of a real one."""
+
+    def __init__(self, loaded: LoadedScenario, **settings: Any) -> None:
+        # ``volumes`` does the work of the attach/detach controller, which would wait for a driver in vain.
+        super().__init__(**settings | {"controllers": (*settings["controllers"], "-attachdetach")})
+        self._loaded = loaded
+        self._node_numbers = count(_FIRST_ADDED_NODE_NUMBER)
+        self.volumes = SingleNodeVolumes(loaded.all_objects(), self)
+
+    def node_parts(self, config: KubeletConfig) -> SimulatedNodes:
+        parts = super().node_parts(config)
+        parts.attacher = self.volumes
+        return parts
+
+    def component_transport(self, component: str, user: UserInfo) -> Transport:
+        inner, origin = super().component_transport(component, user), self._loaded.origin
+        if origin is None or component != "controller-manager":
+            return inner
+        return _PodMutatingTransport(
+            inner, partial(origin.siblings.complete, rules=self._loaded.scenario.pods)
+        )
+
+    async def launch_node_like(self, node: Node, name: str, boot: float) -> None:
+        """Starts a node that resembles ``node``, and registers after ``boot`` seconds. May return before then."""
+        zone, usual = node.metadata.labels.get(ZONE_LABEL, ""), default_node_config(next(self._node_numbers))
+        config = build_config_like(node, name, zone, usual)
+        assert self._machines is not None
+        if self._machines.cloud is not None:
+            # The autoscaler must know that the node is coming, or it would add another.
+            self._machines.cloud.launch_machine(config, boot)
+        else:
+            await self.system.clock.sleep(boot)
+            await self.add_node(config)
+
+
+class _PodMutatingTransport:
+    """A ``kube.client.interface.Transport`` wrapper that changes each new pod, as a mutating webhook would."""
+
+    def __init__(self, inner: Transport, mutate: Callable[[Pod], Pod]) -> None:
+        self._inner = inner
+        self._mutate = mutate
+
+    async def call(self, request: Request) -> Any:
+        if request.verb == "create" and isinstance(request.body, Pod):
+            request = replace(request, body=self._mutate(request.body))
+        return await self._inner.call(request)
+
+    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+        return await self._inner.watch(request, sink)
+
+    async def aclose(self) -> None:
+        await self._inner.aclose()
+
+
+class VirtualCluster(ScenarioCluster):
     """A cluster that skips work to simulate faster:
     - It stores only Warning Events, which explain availability gaps.
     - It drops scheduler Events, which duplicate pod conditions.

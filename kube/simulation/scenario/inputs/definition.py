@@ -1,10 +1,11 @@
 """The schema of a scenario file. docs/guides/scenarios.md describes the fields. Does no I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from math import ceil, floor
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field
-from msgspec.structs import force_setattr
+from msgspec.structs import fields, force_setattr
 
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError, Path
@@ -15,7 +16,8 @@ from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import parse_time_field
-from kube.simulation.scenario.inputs.values import RatePerSecond, ReadyThreshold, Seconds
+from kube.kubelet.simulated.node_groups import MAX_NODE_PROVISION_SECONDS
+from kube.simulation.scenario.inputs.values import NodeCount, RatePerSecond, ReadyThreshold, Seconds
 from kube.simulation.scenario.names import did_you_mean_hint
 
 if TYPE_CHECKING:
@@ -23,7 +25,15 @@ if TYPE_CHECKING:
 else:
     AnyTime = Any
 _AFTER_END_MESSAGE: Final = "the simulation has ended by then"
-_ACTIONS: Final = ("drain", "remove", "scale", "apply", "delete")
+_ACTIONS: Final = ("drain", "remove", "interrupt", "upgrade", "scale", "apply", "delete")
+_ACTIONS_BY_OPTION: Final = {
+    "each": ("drain",),
+    "timeout": ("drain", "upgrade"),
+    "notice": ("interrupt",),
+    "maxSurge": ("upgrade",),
+    "maxUnavailable": ("upgrade",),
+    "boot": ("upgrade",),
+}
 _MAX_REPLICAS: Final = 1_000_000
 _MAX_PREDICTED_NODES: Final = 1000
 Count = Annotated[int, Meta(ge=1)]
@@ -92,7 +102,7 @@ class NodeMatcher(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
         return ", ".join(parts + [f"{key}={value}" for key, value in self.labels.items()]) or "all nodes"
 
 
-class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
     """An administrator's action at a given time."""
 
     at: Seconds
@@ -101,6 +111,15 @@ class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     """If set, nodes are drained one at a time, and each is uncordoned or removed once its pods have been replaced."""
     timeout: Seconds | None = None
     remove: NodeMatcher | str | None = None
+    interrupt: NodeMatcher | str | None = None
+    """The spot nodes that the cloud takes back. They are drained during ``notice``, and then removed."""
+    notice: Seconds | None = None
+    upgrade: NodeMatcher | str | None = None
+    """The nodes to replace with new ones like them."""
+    max_surge: NodeCount | None = None
+    max_unavailable: NodeCount | None = None
+    boot: Seconds | None = None
+    """The time that a node's replacement takes to register."""
     scale: str = ""
     replicas: Annotated[int, Meta(ge=0, le=_MAX_REPLICAS)] | None = None
     apply: Manifest | None = None
@@ -111,11 +130,26 @@ class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
             raise ValueError(f"a step has exactly one of {', '.join(_ACTIONS)}")
         if bool(self.scale) != (self.replicas is not None):
             raise FieldError("replicas", "scale and replicas are given together")
-        for name in ("each", "timeout"):
-            if getattr(self, name) is not None and self.action != "drain":
-                raise FieldError(name, "only a drain has this field")
+        for option in fields(self):
+            actions = _ACTIONS_BY_OPTION.get(option.encode_name, _ACTIONS)
+            if getattr(self, option.name) is not None and self.action not in actions:
+                raise FieldError(
+                    option.encode_name, f"only a step with {' or '.join(actions)} has this field"
+                )
+        if not any(self.count_upgrade_slots(100)):
+            raise FieldError("maxSurge", "maxSurge and maxUnavailable can't both be 0")
+        if self.boot is not None and self.boot >= MAX_NODE_PROVISION_SECONDS:
+            raise FieldError("boot", "a node must boot in less than 15m")
         if self.timeout is not None and self.timeout <= 0:
             raise FieldError("timeout", "it must be longer than 0 s")
+
+    def count_upgrade_slots(self, size: int) -> tuple[int, int]:
+        """Returns maxSurge and maxUnavailable for a pool of ``size`` nodes. As in a Deployment, percentages
+        round up for the first and down for the second, which is 1 if both would be 0 by rounding.
+        """
+        surge = 1 if self.max_surge is None else ceil(self.max_surge.share_of(size))
+        unavailable = 0 if self.max_unavailable is None else self.max_unavailable.share_of(size)
+        return surge, floor(unavailable) if surge or unavailable >= 1 else ceil(unavailable)
 
     @property
     def action(self) -> str:
@@ -123,7 +157,7 @@ class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     @property
     def nodes(self) -> NodeMatcher | None:
-        given = self.drain or self.remove
+        given = self.drain or self.remove or self.interrupt or self.upgrade
         return NodeMatcher(node=given.removeprefix("node/") or given) if isinstance(given, str) else given
 
     @property

@@ -24,6 +24,7 @@ from kube.base import text as texts
 from kube.cluster.config import default_node_config
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
+from kube.kubelet.simulated.node_templates import model_groups_on_adopted_nodes
 from kube.scheduler.config.load import load_scheduler_config as load_configuration
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
 from kube.simulation.scenario.inputs import reader, trace
@@ -205,7 +206,8 @@ def _load_source_cluster(loaded: LoadedScenario) -> LoadedScenario:
                 ("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels"
             )
     register_crd_resources(loaded.table, origin.stored.values())
-    return replace(loaded, origin=origin, notes=origin.notes)
+    groups = model_groups_on_adopted_nodes(scenario.nodes, origin.objects_of_kind(Node))
+    return replace(loaded, scenario=replace(scenario, nodes=groups), origin=origin, notes=origin.notes)
 
 
 def _load_manifests(loaded: LoadedScenario) -> LoadedScenario:

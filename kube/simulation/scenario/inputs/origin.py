@@ -15,6 +15,7 @@ from kube.apimachinery.serializer import DecodeError
 from kube.apimachinery.time import to_seconds
 from kube.apiserver.storage.codec import Codec
 from kube.kubelet.config import KubeletConfig
+from kube.simulation.scenario.inputs.siblings import Siblings
 from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import KeyValue
 
@@ -31,6 +32,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
     stored: dict[bytes, Any]
     """The decoded objects, keyed by their store key."""
     notes: tuple[str, ...]
+    siblings: Siblings
 
     @classmethod
     def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
@@ -38,7 +40,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         stored = dict(_decode_stored_objects(keys, table.list_storage_version_resources()))
         stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
         notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_DISABLED_PREFIX)]
-        return cls(snapshot=snapshot, stored=stored, notes=tuple(notes))
+        return cls(snapshot=snapshot, stored=stored, notes=tuple(notes), siblings=Siblings(stored.values()))
 
     def objects_of_kind(self, kind: type[T]) -> list[T]:
         return [obj for obj in self.stored.values() if type(obj) is kind]
@@ -46,6 +48,18 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
     @property
     def is_dump(self) -> bool:
         return not self.snapshot.time
+
+    @property
+    def is_cluster_info(self) -> bool:
+        return self.snapshot.contents.gaps.is_cluster_info
+
+    @property
+    def only_namespaces(self) -> tuple[str, ...]:
+        return self.snapshot.contents.gaps.only_namespaces
+
+    @property
+    def unread(self) -> tuple[str, ...]:
+        return self.snapshot.contents.gaps.unread
 
     @property
     def kubelet_configs(self) -> tuple[KubeletConfig, ...]:

@@ -8,7 +8,7 @@ from typing import Any, Final, Self
 from kube.cri.simulated import annotation_values
 
 _RATE_PATTERN: Final = re.compile(r"(.+?)(?:/| per )(?:an? )?(.+)")
-_READY: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
+_COUNT_OR_PERCENTAGE: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
 
 
 def to_seconds(text: str) -> float:
@@ -45,18 +45,32 @@ class RatePerSecond(float):
         return cls(rate)
 
 
-class ReadyThreshold(str):
+class _CountOrPercentage(str):
+    __slots__ = ()
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        written = _COUNT_OR_PERCENTAGE.fullmatch(str(given).replace(" ", "").replace(",", "."))
+        if written is None or float(written[1] or 0) > 100:
+            raise ValueError(given)
+        return cls(written[0])
+
+
+class NodeCount(_CountOrPercentage):
+    """A number of nodes, as a count (``2``) or as a percentage of their pool (``25%``)."""
+
+    __slots__ = ()
+    ALLOWED: Final = "a number of nodes such as 2, or a share up to 100% such as 25%"
+
+    def share_of(self, size: int) -> float:
+        return float(self[:-1]) * size / 100 if self.endswith("%") else min(float(self), size)
+
+
+class ReadyThreshold(_CountOrPercentage):
     """A minimum number of ready replicas, as a count (``2``) or as a percentage of the desired replicas (``80%``)."""
 
     __slots__ = ()
     ALLOWED: Final = "a number of replicas such as 2, or a share up to 100% such as 80%"
-
-    @classmethod
-    def read(cls, given: object) -> Self:
-        written = _READY.fullmatch(str(given).replace(" ", "").replace(",", "."))
-        if written is None or float(written[1] or 0) > 100:
-            raise ValueError(given)
-        return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
         """Returns whether a workload met the threshold. ``fewest`` is its lowest ready count, and ``lowest``
@@ -69,7 +83,7 @@ class ReadyThreshold(str):
 
 
 _PARSER_AND_HELP_BY_TYPE: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, ReadyThreshold)
+    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, NodeCount, ReadyThreshold)
 }
 
 
