@@ -1,23 +1,29 @@
-"""Reads the manifests of a cluster dump from a file, a directory, or a gzip or tar archive, without unpacking
+"""Reads the manifests of a cluster dump from a file, a directory, or a compressed file or tar archive, without unpacking
 to disk.
 """
 
+import bz2
 import gzip
 import io
+import lzma
 import re
 import tarfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Any, Final
 
 from kube.base import text as texts
+from kube.snapshots.contents import get_physical_memory_bytes
 
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
+_DECOMPRESSORS: Final[Mapping[bytes, Callable[[IO[bytes]], io.BufferedIOBase]]] = {
+    b"\x1f\x8b": lambda stream: gzip.GzipFile(fileobj=stream),
+    b"BZh": bz2.BZ2File,
+    b"\xfd7zXZ": lzma.LZMAFile,
+}
 _UNSUPPORTED_ARCHIVE_MAGIC: Final = {
     b"PK\x03\x04": "zip",
-    b"BZh": "bzip2",
-    b"\xfd7zXZ": "xz",
     b"\x28\xb5\x2f\xfd": "zstd",
 }
 _IGNORED_FILES: Final = re.compile(
@@ -33,6 +39,8 @@ _IGNORED_FILES: Final = re.compile(
 _START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
 _CHUNK_BYTES: Final = 1 << 16
 _INITIAL_UNPACK_LIMIT_BYTES: Final = 32 << 20
+_MEMORY_FACTOR: Final = 8
+"""The ratio of peak memory use to the size of a dump's text."""
 _MAX_COMPRESSION_RATIO: Final = 200
 """The maximum decompression ratio, to stop gzip bombs. Real dumps compress 10 to 100 times; gzip can reach
 1000, and more if nested.
@@ -45,7 +53,7 @@ class _CountingReader(io.RawIOBase):
     """
 
     def __init__(
-        self, stream: IO[bytes] | gzip.GzipFile, count: Callable[[int], None], head: bytes = b""
+        self, stream: IO[bytes] | io.BufferedIOBase, count: Callable[[int], None], head: bytes = b""
     ) -> None:
         self._stream = stream
         self._count = count
@@ -66,12 +74,13 @@ class DumpReader:
     """Yields the name and content of each file in a dump, with the logs of ``kubectl cluster-info dump``
     removed.
 
-    The methods raise ValueError for a damaged dump, and OSError for a file that can't be read.
+    The methods raise ValueError for a damaged dump, MemoryError for one that is too large, and OSError for a file that can't be read.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._allowance = _INITIAL_UNPACK_LIMIT_BYTES
+        self._room = get_physical_memory_bytes() / _MEMORY_FACTOR
         self.skipped: list[str] = []
         """The files in the dump that were not read, although they might contain Kubernetes objects."""
 
@@ -91,7 +100,9 @@ class DumpReader:
             )
         except EOFError:
             raise ValueError(f"{name} is damaged: its end is missing") from None
-        except (gzip.BadGzipFile, zlib.error, tarfile.TarError, UnicodeError) as error:
+        except (OSError, lzma.LZMAError, zlib.error, tarfile.TarError, UnicodeError) as error:
+            if isinstance(error, OSError) and error.errno:  # gzip and bz2 raise OSError without one
+                raise
             raise ValueError(f"{name} is damaged: {error}") from None
 
     def _count_compressed_bytes(self, size: int) -> None:
@@ -108,16 +119,22 @@ class DumpReader:
         self, raw: _CountingReader, name: str, *, is_member: bool = False
     ) -> Iterator[tuple[str, bytes]]:
         stream: IO[bytes] = io.BufferedReader(raw, _CHUNK_BYTES)
-        if raw.head.startswith(b"\x1f\x8b"):
-            raw = _CountingReader(gzip.GzipFile(fileobj=stream), self._count_unpacked_bytes)
+        if decompress := next(
+            (each for magic, each in _DECOMPRESSORS.items() if raw.head.startswith(magic)), None
+        ):
+            raw = _CountingReader(decompress(stream), self._count_unpacked_bytes)
             stream = io.BufferedReader(raw, _CHUNK_BYTES)
         for magic, kind in _UNSUPPORTED_ARCHIVE_MAGIC.items():
             if raw.head.startswith(magic):
-                raise ValueError(f"{name} is a {kind} archive: unpack it first. Only gzip and tar are read")
+                raise ValueError(
+                    f"{name} is a {kind} archive: unpack it first. Only tar, gzip, bzip2 and xz are read"
+                )
         if raw.head[257:262] == b"ustar" and not is_member:
             yield from self._read_tar(stream, name)
         else:
-            yield name, _read_skipping_container_logs(stream, texts.detect_encoding(raw.head), name)
+            data = _read_skipping_container_logs(stream, texts.detect_encoding(raw.head), name, self._room)
+            self._room -= len(data)
+            yield name, data
 
     def _read_tar(self, stream: IO[bytes], name: str) -> Iterator[tuple[str, bytes]]:
         with tarfile.open(fileobj=stream, mode="r|", tarinfo=_StrictTarInfo) as archive:
@@ -158,8 +175,11 @@ class _StrictTarInfo(tarfile.TarInfo):
             raise tarfile.ReadError(str(error)) from None
 
 
-def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
-    """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be binary."""
+def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str, limit: float) -> bytes:
+    """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be binary.
+
+    Raises MemoryError if the rest exceeds ``limit`` bytes.
+    """
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()
     end = tail = ""
@@ -172,6 +192,8 @@ def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str) -
             end, tail = f"==== END {start[1]}", ""
         else:
             kept += line.encode(errors="surrogateescape")
+            if len(kept) > limit:
+                raise MemoryError
             continue
         kept += b"\n" * line.endswith("\n")
     if end:

@@ -101,7 +101,7 @@ def _decompress(packed: bytes, name: str) -> bytearray:
             # Limit the size, not the compression ratio: valid snapshots can compress very well.
             if size > _MAX_BYTES:
                 raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
-            if size * _MEMORY_FACTOR > _physical_memory_bytes():
+            if size * _MEMORY_FACTOR > get_physical_memory_bytes():
                 raise MemoryError
         text = bytearray(size)
         file.seek(0)
@@ -110,7 +110,7 @@ def _decompress(packed: bytes, name: str) -> bytearray:
     return text
 
 
-def _physical_memory_bytes() -> float:
+def get_physical_memory_bytes() -> float:
     if sys.platform == "win32":
         memory = math.inf
     else:

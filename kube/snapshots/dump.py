@@ -4,11 +4,10 @@ Objects are stored as they are, skipping admission and validation, which they al
 cluster.
 """
 
-import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network
-from itertools import islice
+from itertools import filterfalse, islice
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -16,6 +15,7 @@ from msgspec.structs import replace
 from kube.api.apiextensions.served_resources import is_crd_served, iter_served_custom_resources
 from kube.api.helpers.pods import AUTOSCALER_DAEMONSET_POD
 from kube.api.helpers.services import DEFAULT_CIDR
+from kube.api.resources import Resource
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,
     ValidatingWebhookConfiguration,
@@ -23,25 +23,28 @@ from kube.api.types.admissionregistration_v1 import (
 from kube.api.types.apiextensions_v1 import CustomResourceConversion, CustomResourceDefinition
 from kube.api.types.apiregistration_v1 import APIService
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
-from kube.api.types.core_v1 import Service
+from kube.api.types.core_v1 import Pod, Service
 from kube.api.types.networking_v1 import ServiceCIDR
 from kube.apimachinery import serializer
-from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import controller_of, with_metadata
 from kube.apimachinery.version import version_priority
 from kube.apiserver.storage.codec import Codec
-from kube.base import text as texts
-from kube.sdk import sources
 from kube.snapshots import nodes, stand_ins, workloads
-from kube.snapshots.contents import PROCESS_LEASE_PREFIXES, InheritedClusterSettings, SnapshotContents
+from kube.snapshots.contents import (
+    PROCESS_LEASE_PREFIXES,
+    DumpGaps,
+    InheritedClusterSettings,
+    SnapshotContents,
+)
 from kube.snapshots.inventory import DumpInventory, namespaced_name
+from kube.snapshots.listings import EXAMPLE_DUMP_COMMAND, KINDS_THAT_PLACE_PODS, ListingReader, Tree
 from kube.snapshots.marks import ABSENT_OWNER
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
-_END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
-"""Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
-_CLUSTER_INFO_MARKER: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
+_MUST_GATHER_FOLDER: Final = "cluster-scoped-resources"
+_MIN_NAMESPACES: Final = 3
+"""Every cluster has the namespaces default, kube-public and kube-system."""
 _KINDS_NOT_IN_CLUSTER_INFO: Final = (
     "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
 )
@@ -49,41 +52,37 @@ _BETA_TO_STABLE_VERSION: Final = {
     ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
     ("batch/v1beta1", "CronJob"): "batch/v1",
     ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
+    **{
+        (version, kind): "apps/v1"
+        for version in ("apps/v1beta1", "apps/v1beta2", "extensions/v1beta1")
+        for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+    },
 }
 """Maps removed beta API versions to the stable versions that have the same fields."""
 _CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
-_EXAMPLE_DUMP_COMMAND: Final = "kubectl get -A -o yaml all,nodes"
-
-
-def convert_dump_to_snapshot(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
-    """Returns the snapshot contents for a dump, and notes for the user. Raises ValueError, using ``name`` in
-    the message.
-    """
-    return convert_dump_files(((name, data),), name)
 
 
 def convert_dump_files(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[SnapshotContents, list[str]]:
-    """Like ``convert_dump_to_snapshot``, but for several (name, content) pairs. ``skipped`` names the files
-    that were not read; the caller may add to it while ``files`` is being iterated.
+    """Returns the snapshot contents for a dump's (name, content) pairs, and notes for the user. ``skipped``
+    names the files that were not read; the caller may add to it while ``files`` is being iterated. Raises
+    ValueError, using ``name`` in the message.
     """
-    items, inventory, is_cluster_info = list[sources.ManifestItem](), DumpInventory(), False
+    inventory, is_must_gather = DumpInventory(), False
+    reader = ListingReader(inventory)
     for file, data in files:
-        items += _parse_items(data, file)
-        is_cluster_info |= bool(_CLUSTER_INFO_MARKER.search(data))
-    _add_manifests_to_inventory(inventory, (item for item in items if item.type == _CRD_TYPE))
+        reader.read(data, file, label=file.removeprefix(name).lstrip("/\\: ") or file)
+        is_must_gather |= _MUST_GATHER_FOLDER in file
+    _add_objects_to_inventory(inventory, filter(_is_crd, reader.objects))
     _register_crds(inventory)
-    _add_manifests_to_inventory(inventory, (item for item in items if item.type != _CRD_TYPE))
+    _add_objects_to_inventory(inventory, filterfalse(_is_crd, reader.objects))
     for file in skipped:
-        inventory.add_user_note("Left out, because they are not regular files named *.json or *.yaml", file)
+        inventory.add_file_note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
-        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {_EXAMPLE_DUMP_COMMAND}"
+        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {EXAMPLE_DUMP_COMMAND}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
-    if is_cluster_info:
-        inventory.add_user_note(
-            "kubectl cluster-info dump leaves out these kinds", _KINDS_NOT_IN_CLUSTER_INFO
-        )
+    gaps = _note_omissions_of_tool(inventory, reader.controller_lists, is_must_gather=is_must_gather)
     _remove_webhooks_and_api_services(inventory)
     stand_ins.add_missing_dependency_stubs(inventory)
     _drop_dangling_owner_refs(inventory)
@@ -93,51 +92,75 @@ def convert_dump_files(
         service_cluster_ip_range=_infer_service_cidr(inventory),
         controllers=_controller_flags_disabling_hpa(inventory),
     )
-    return replace(
-        _build_snapshot_contents(inventory), nodes=running, killed=killed, settings=settings
-    ), list(inventory.format_notes())
+    contents = replace(
+        _build_snapshot_contents(inventory),
+        nodes=running,
+        killed=killed,
+        settings=settings,
+        gaps=replace(gaps, unread=tuple(inventory.unread)),
+    )
+    return contents, list(inventory.format_notes())
 
 
-def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
-    def insert_separator(end: re.Match[str]) -> str:
-        """Inserts a YAML document separator while preserving line numbers."""
-        return "kind: List" + "\n" * end[1].count("\n") + "---\n"
-
-    try:
-        return list(
-            sources.read_objects(
-                _END_OF_LIST.sub(insert_separator, texts.decode_and_normalize_text(data)).encode(), name
-            )
+def _note_omissions_of_tool(
+    inventory: DumpInventory, controller_lists: int, *, is_must_gather: bool
+) -> DumpGaps:
+    """Notes the kinds and namespaces that the tool which wrote the dump leaves out."""
+    is_cluster_info = controller_lists > 0 and not is_must_gather
+    namespaces = tuple(sorted({pod.metadata.namespace for pod in inventory.list_by_kind(Pod)})) or ("(none)",)
+    if is_cluster_info:
+        inventory.add_user_note(
+            "kubectl cluster-info dump leaves out these kinds", _KINDS_NOT_IN_CLUSTER_INFO
         )
-    except (ApiError, texts.EncodingError) as error:
-        why = error.message if isinstance(error, ApiError) else error
-        raise ValueError(
-            f"{name} is neither a snapshot nor the whole output of {_EXAMPLE_DUMP_COMMAND}: {why}"
-        ) from None
+    if is_must_gather:
+        sentence = "A must-gather leaves out the namespaces of applications, so it has only the pods of"
+    elif is_cluster_info and controller_lists < _MIN_NAMESPACES:
+        sentence = (
+            "kubectl cluster-info dump ran without -A (--all-namespaces), so the dump has only the pods of"
+        )
+    else:
+        return DumpGaps(is_cluster_info=is_cluster_info)
+    for namespace in namespaces:
+        inventory.add_user_note(sentence, namespace)
+    return DumpGaps(is_cluster_info=is_cluster_info, only_namespaces=namespaces)
 
 
-def _add_manifests_to_inventory(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
-    for item in items:
-        version, kind = _BETA_TO_STABLE_VERSION.get(item.type, item.type[0]), item.type[1]
-        resource, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
+def _is_crd(tree: Tree) -> bool:
+    return (tree["apiVersion"], tree["kind"]) == _CRD_TYPE
+
+
+def _add_objects_to_inventory(inventory: DumpInventory, trees: Iterable[Tree]) -> None:
+    for tree in trees:
+        kind, name = tree["kind"], _namespaced_name(tree)
+        version = _BETA_TO_STABLE_VERSION.get((tree["apiVersion"], kind), tree["apiVersion"])
+        resource = inventory.table.by_api_version(version, kind)
         home = resource and inventory.table.storage_resource_for(resource)
         if resource is None or home is None:
-            why = "never stored" if resource else "unknown and not defined in the dump"
-            inventory.add_user_note(f"Left out, because the kind {kind} of {version} is {why}", name)
-            continue
-        try:
-            obj = resource.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
-        except serializer.DecodeError as error:
-            inventory.add_user_note(f"Left out, because {error}", f"{kind} {name}")
-            continue
-        meta = obj.metadata
-        if meta.name and meta.uid and bool(meta.namespace) == resource.namespaced:
-            inventory.put(
-                home.objects.convert_to_handler_version(obj) if inventory.table.is_builtin(resource) else obj
+            why = "are never stored" if resource else "are unknown and not defined in the dump"
+            inventory.add_user_note(
+                f"Left out all objects of these kinds, which {why}", f"{kind} of {version}"
             )
-        else:
-            why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
+        elif why := _add_object(inventory, resource, home, {**tree, "apiVersion": version}):
             inventory.add_user_note(f"Left out, because {why}", f"{kind} {name}")
+        else:
+            continue
+        if kind in KINDS_THAT_PLACE_PODS and "." not in version:  # custom resources may have these kinds too
+            inventory.unread[f"{kind} {name}"] = None
+
+
+def _add_object(inventory: DumpInventory, resource: Resource, home: Resource, tree: Tree) -> str:
+    """Adds an object in the version of the resource ``home``. Returns why that is impossible, or ""."""
+    try:
+        obj = resource.objects.decode(serializer.encode(tree))
+    except serializer.DecodeError as error:
+        return str(error)
+    meta = obj.metadata
+    if not (meta.name and meta.uid and bool(meta.namespace) == resource.namespaced):
+        return "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
+    inventory.put(
+        home.objects.convert_to_handler_version(obj) if inventory.table.is_builtin(resource) else obj
+    )
+    return ""
 
 
 def _namespaced_name(tree: Mapping[str, Any]) -> str:

@@ -11,6 +11,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 T = TypeVar("T")
 
 _MAX_NAMES_PER_NOTE: Final = 10
+_MAX_PATH_LENGTH: Final = 80
 
 
 class DumpInventory:
@@ -18,6 +19,8 @@ class DumpInventory:
         self.table = build_builtin_resource_table()
         self.stored: dict[bytes, tuple[Resource, Any]] = {}
         """Maps each storage key to the object's resource and the object."""
+        self.unread: dict[str, None] = {}
+        """See ``DumpGaps.unread``."""
         self._notes: dict[str, dict[str, None]] = {}
 
     def put(self, obj: Any) -> None:
@@ -43,6 +46,11 @@ class DumpInventory:
     def add_user_note(self, sentence: str, name: str) -> None:
         """Records a note for the user about the named object. Notes with the same sentence are merged."""
         self._notes.setdefault(sentence, {})[name] = None
+
+    def add_file_note(self, sentence: str, path: str) -> None:
+        """Records a note about a file of the dump. Of a long path, it keeps the end."""
+        is_long = len(path) > _MAX_PATH_LENGTH and path.count("/") > 2
+        self.add_user_note(sentence, "/".join(("…", *path.split("/")[-2:])) if is_long else path)
 
     def format_notes(self) -> Iterator[str]:
         for sentence, found in self._notes.items():

@@ -31,6 +31,7 @@ def build_kubelet_configs(
             config = config_from_node(copy, KubeletConfig(node_name=node.metadata.name, runtime="simulated"))
         except ValueError as error:
             inventory.remove(node)
+            inventory.unread[f"Node {node.metadata.name}"] = None
             inventory.add_user_note("Left out, because it is invalid", str(error))
             continue
         inventory.put(copy)

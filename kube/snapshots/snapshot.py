@@ -42,7 +42,8 @@ class Snapshot:
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> Self:
         """Read a saved snapshot, or a dump of a real cluster from ``kubectl get -A -o yaml``, ``-o json``,
-        ``kubectl cluster-info dump`` or Velero. A dump may be a file, a directory, or a gzip or tar archive.
+        ``kubectl cluster-info dump``, Velero, must-gather or Troubleshoot. A dump may be a file, a directory or
+        a tar archive, and may be compressed.
 
         Raises SnapshotError, and OSError for a file that can't be read.
         """
@@ -59,6 +60,10 @@ class Snapshot:
                 contents, notes = dump.convert_dump_files(texts, name, reader.skipped)
         except ValueError as error:
             raise SnapshotError(str(error)) from None
+        except MemoryError:
+            raise SnapshotError(
+                f"{name} is too large for the memory of this machine: dump fewer kinds, and no Events"
+            ) from None
         return cls(contents, notes=notes)
 
     def save(self, path: str | os.PathLike[str]) -> None:

@@ -1,8 +1,10 @@
 """The forms in which a dump arrives. Each must give the same copy as the plain file."""
 
+import bz2
 import gzip
 import io
 import json
+import lzma
 import tarfile
 import tracemalloc
 from pathlib import Path
@@ -10,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from kube import Snapshot, SnapshotError
+from kube.snapshots import archives
 
 NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a", "uid": "1"}}
 POD = {
@@ -48,6 +51,24 @@ VELERO = {
     "resources/pods/v0/namespaces/shop/web.json": json.dumps(POD | {"apiVersion": "v0"}).encode(),
 }
 
+INTERNAL_FORMAT = [
+    {
+        "selfLink": "/api/v1/nodes",
+        "Items": [{"name": "a", "uid": "1", "Spec": {"PodCIDR": "", "Taints": None}}],
+    },
+    {
+        "selfLink": "/api/v1/namespaces/shop/pods",
+        "Items": [
+            POD["metadata"] | {"Spec": {"NodeName": "a", "Containers": [{"Name": "main", "Image": "web"}]}}
+        ],
+    },
+]
+"""What kubectl 1.9 wrote."""
+
+
+def without_kind(obj):
+    return {key: value for key, value in obj.items() if key not in ("kind", "apiVersion")}
+
 
 @pytest.fixture
 def load(tmp_path):
@@ -70,6 +91,14 @@ FORMS = {
     "tar of macOS": tar({f"./{name}": data for name, data in (FOLDER | {"._nodes.json": b"\0\5"}).items()}),
     "Velero": gzip.compress(tar(VELERO)),
     "Velero, unpacked": VELERO,
+    "xz": lzma.compress(tar(FOLDER), preset=0),
+    "bzip2": bz2.compress(CLUSTER_INFO),
+    "closing line": CLUSTER_INFO + b"Cluster info dumped to standard output\n",
+    "internal format": "\n".join(map(json.dumps, INTERNAL_FORMAT)).encode(),
+    "support bundle": {
+        "cluster-resources/nodes.json": json.dumps({"metadata": {}, "items": [without_kind(NODE)]}).encode(),
+        "cluster-resources/pods/services.json": json.dumps([without_kind(POD)]).encode(),
+    },
 }
 
 
@@ -88,6 +117,47 @@ def test_what_is_not_read_and_what_cluster_info_lacks_is_noted(load):
     assert notes[1].startswith("kubectl cluster-info dump leaves out these kinds: StatefulSets")
     assert notes[0].endswith("*.json or *.yaml: more.txt")
     assert not [note for note in notes if "ReplicationControllerList" in note]
+
+
+def test_files_without_objects_are_skipped_with_one_note(load):
+    others = {"health.json": b'[{"healthy": true}]', "text.yaml": b"fine", "version.json": b'{"major": "1"}'}
+    snapshot = load(FOLDER | others | {"alerts.json": b"{ error"})
+    assert snapshot.notes[:2] == (
+        "Left out what is not valid JSON or YAML in these files: alerts.json",
+        "Left out what is not a Kubernetes object in these files: health.json, text.yaml, version.json",
+    )
+    assert (len(snapshot.contents.nodes), snapshot.contents.gaps.unread) == (1, ())
+
+
+def test_what_may_be_a_pod_but_cannot_be_read_is_recorded(load):
+    wrong = POD | {"spec": {"priority": "high"}}
+    files = {"a.json": json.dumps([NODE, wrong]).encode(), "b.json": json.dumps(without_kind(POD)).encode()}
+    assert load(files).contents.gaps.unread == ("b.json", "Pod shop/web")
+
+
+def test_a_value_that_troubleshoot_has_masked_is_a_string(load):
+    node = b"- apiVersion: v1\n  kind: Node\n  metadata:\n    name: a\n    uid: ***HIDDEN***:80\n"
+    assert b'"***HIDDEN***:80"' in load(node).contents.keys[0].value
+
+
+@pytest.mark.parametrize(
+    ("files", "namespaces", "words"),
+    [
+        ({"rcs.json": listed("ReplicationController") * 2}, ("shop",), "without -A (--all-namespaces)"),
+        ({"rcs.json": listed("ReplicationController") * 4}, (), "leaves out these kinds"),
+        ({"cluster-scoped-resources/a.json": listed("Node")}, ("shop",), "must-gather leaves out"),
+    ],
+)
+def test_a_dump_of_some_namespaces_says_so_even_after_it_was_saved(load, files, namespaces, words):
+    snapshot = load(FOLDER | files)
+    assert any(words in note for note in snapshot.notes)
+    assert load(bytes(snapshot), "saved").contents.gaps.only_namespaces == namespaces
+
+
+def test_a_dump_that_is_too_large_for_memory_gets_a_message(load, monkeypatch):
+    monkeypatch.setattr(archives, "get_physical_memory_bytes", lambda: 1 << 20)
+    with pytest.raises(SnapshotError, match="dump is too large for the memory of this machine"):
+        load(CLUSTER_INFO + b" " * (1 << 18))
 
 
 DAMAGED = {

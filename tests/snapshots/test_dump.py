@@ -11,6 +11,7 @@ from kube import Cluster, Snapshot, SnapshotError
 from kube.api.helpers.nodes import is_node_ready
 from kube.sdk import sources
 from kube.simulation import LoopClock, run
+from kube.snapshots.marks import ABSENT_OWNER, STAND_IN
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "cluster-dump.yaml"
 WRITTEN = datetime.fromisoformat("2026-03-02T06:16:00Z").timestamp()
@@ -74,7 +75,13 @@ def test_pods_stay_as_they_are_until_a_node_is_drained():
 
 
 def test_what_is_left_out_is_listed_and_the_rest_is_loaded(load):
-    owner = {"apiVersion": "shop.dev/v1", "kind": "Cart", "name": "one", "uid": "Cart-one"}
+    owner = {
+        "apiVersion": "shop.dev/v1",
+        "kind": "Cart",
+        "name": "one",
+        "uid": "Cart-one",
+        "controller": True,
+    }
     snapshot = load(
         thing("v1", "Namespace", "default"),
         thing("shop.dev/v1", "Cart"),
@@ -91,13 +98,14 @@ def test_what_is_left_out_is_listed_and_the_rest_is_loaded(load):
     assert len(found) == 5
     assert "poddisruptionbudgets/default/one" in found
     assert [note.rpartition(": ")[2] for note in snapshot.notes] == [
-        "one",
+        "Cart of shop.dev/v1",
         "Pod default/manifest",
         "Pod default/wrong",
         "kube-system",
         "Pod default/one",
     ]
-    assert "the kind Cart of shop.dev/v1 is unknown" in snapshot.notes[0]
+    assert "unknown and not defined in the dump" in snapshot.notes[0]
+    assert found["pods/default/one"]["metadata"]["annotations"] == {ABSENT_OWNER: "Cart/one"}
 
 
 def test_nothing_stays_that_leads_to_a_real_server(load):
@@ -138,6 +146,31 @@ def test_a_secret_that_the_real_cluster_lacks_gets_no_stand_in(load):
     )
     assert stored(load(needy))["secrets/default/login"]["data"] == {"user": ""}
     assert "secrets/default/login" not in stored(load(needy, thing("v1", "Secret", namespace="default")))
+
+
+def test_what_a_running_pod_uses_exists_even_if_the_dump_has_others_of_its_kind(load):
+    volumes = [
+        {"name": "a", "secret": {"secretName": "login"}},
+        {"name": "b", "secret": {"secretName": "one", "items": [{"key": "user"}]}},
+        {"name": "c", "persistentVolumeClaim": {"claimName": "data"}},
+    ]
+    claim = {"spec": {"volumeName": "disk"}, "status": {"phase": "Bound"}}
+    found = stored(
+        load(
+            pod(spec={"nodeName": "a", "volumes": volumes}, status={"phase": "Running"}),
+            thing("v1", "Secret", namespace="default"),
+            thing("v1", "PersistentVolumeClaim", namespace="default", **claim),
+        )
+    )
+    assert {key for key, each in found.items() if STAND_IN in each["metadata"].get("annotations", ())} == {
+        "minions/a",
+        "namespaces/default",
+        "secrets/default/login",
+        "persistentvolumeclaims/default/data",
+        f"persistentvolumes/{found['persistentvolumeclaims/default/data']['spec']['volumeName']}",
+        "persistentvolumes/disk",
+    }
+    assert found["secrets/default/one"]["data"] == {"user": ""}
 
 
 @pytest.mark.parametrize(
