@@ -49,7 +49,7 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--min-ready", help="For --survive: the replicas that must stay ready, such as 2 or 50%.  [default: 1]"
 )
-@click.option("--fit", metavar="WORKLOAD", help="Ask: how many more replicas fit, and what runs out first?")
+@click.option("--fit", metavar="WORKLOAD|FILE", help="Ask: how many more replicas fit, and what runs out first? A file has the manifest of a workload that is not deployed yet.")
 @click.option("--fewest-nodes", is_flag=True, help="Ask: how few of the nodes hold all pods?")
 @click.option(
     "--from", "dump", type=click.Path(path_type=Path), help="The dump or snapshot that a question is about."
@@ -66,6 +66,12 @@ from kube.cli.flags.options import build_log_level_option
     "folder",
     type=click.Path(path_type=Path, file_okay=False),
     help="Write the scenarios of a question into this folder.",
+)
+@click.option(
+    "--accept",
+    metavar="REASON",
+    multiple=True,
+    help="Give a verdict although some things were not checked for this reason, such as no-requests. The output names the reasons. Can be repeated, or list several with commas.",
 )
 @click.option(
     "--output",
@@ -85,6 +91,7 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     output: str,
     log_level: str,
+    accept: tuple[str, ...],
     **question: Any,
 ) -> None:
     """Run a scenario on a simulated cluster, and report what happened to its pods.
@@ -112,18 +119,23 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner, report_contradictions  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.simulation.scenario.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {EXTERNAL_SCHEDULER_CONFIG_ERROR}")
+    try:
+        accepted = parse_accepted_reasons(accept)
+    except ValueError as error:
+        raise click.UsageError(f"--accept: {error}") from None
     logging.configure(level=log_level.upper())
     if not scenarios:
         _validate_capacity_query_flags(question, schedulers, output)
         from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # lazy import: keeps --help fast
 
-        SimulationQuestionRunner(
-            CapacityQueryFlags(**question), next(iter(schedulers), None), seed
-        ).print_answer_and_exit(as_json=output == "json")
+        runner = SimulationQuestionRunner(CapacityQueryFlags(**question), next(iter(schedulers), None), seed)
+        with report_contradictions():
+            runner.print_answer_and_exit(accepted, as_json=output == "json")
     if flags := _explicitly_set_flags(question):
         raise click.UsageError(
             f"{flags[0]} is for a question, which takes no scenario. A scenario has the field from."
@@ -134,8 +146,9 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
-    runs = ScenarioCommandRunner(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
-    runs.run(scenarios, schedulers, report)
+    runs = ScenarioCommandRunner(seed, kubeconfig, output, accepted, real_time=real_time or kubeconfig is not None)
+    with report_contradictions():
+        runs.run(scenarios, schedulers, report)
 
 
 def _explicitly_set_flags(names: Container[str]) -> list[str]:

@@ -5,7 +5,8 @@ import gc
 import shutil
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import starmap
 from pathlib import Path
 from typing import Final, Self
@@ -22,7 +23,9 @@ from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
-from kube.simulation.scenario.expectations import EXIT_STATUS, overall_outcome
+from kube.simulation.scenario.cross_checks import ContradictionError
+from kube.simulation.scenario.ledger import EXIT_STATUS, overall_outcome
+from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.measuring.collector import PodStage
 from kube.simulation.scenario.measuring.pod_log import PodTimeline, PodTimelineCsvRow
@@ -30,6 +33,7 @@ from kube.simulation.scenario.other_scheduler import wait_for_scheduler
 from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.reporting.report import render_html_report as page
 from kube.simulation.scenario.reporting.summary import (
+    MAX_TEXT_ROWS,
     WORKLOAD_HEADINGS,
     build_comparison_table,
     describe_non_availability_problems,
@@ -37,6 +41,7 @@ from kube.simulation.scenario.reporting.summary import (
     format_title,
     format_workload_table_row,
     mean,
+    select_eventful_workloads,
 )
 from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
 from kube.simulation.scenario.result import Result
@@ -44,7 +49,9 @@ from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_t
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""
-_MAX_ROWS: Final = 20
+_INTERNAL_ERROR: Final = 70
+"""EX_SOFTWARE of sysexits.h."""
+_FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r")
 EXTERNAL_SCHEDULER_CONFIG_ERROR: Final = (
     "the scheduler of --scheduler-kubeconfig can't be configured here: start it with its own --config"
 )
@@ -53,7 +60,8 @@ EXTERNAL_SCHEDULER_CONFIG_ERROR: Final = (
 class ScenarioCommandRunner:
     """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that path."""
 
-    def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
+    def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, accepted: Collection[str], *, real_time: bool) -> None:
+        self._accepted = accepted
         self._seed = seed
         self._kubeconfig = kubeconfig
         self._output = output
@@ -87,7 +95,8 @@ class ScenarioCommandRunner:
                 click.echo(f"The report is {report}")
         if rejected:
             raise CommandError(rejected)
-        outcome = overall_outcome(check.outcome for result in results for check in result.expectations)
+        # A scenario without expectations asks no question, so it has no say in the exit status.
+        outcome = overall_outcome(result.outcome if result.expectations else "holds" for result in results)
         sys.exit(INTERRUPTED if is_interrupted else EXIT_STATUS[outcome])
 
     def _print_result(self, result: Result, log: PodTimeline | None, *, is_first: bool) -> None:
@@ -99,14 +108,14 @@ class ScenarioCommandRunner:
         writer = csv.writer(sys.stdout, lineterminator="\n")
         if is_first:
             writer.writerow(("scenario", *PodTimelineCsvRow.__struct_fields__))
-        writer.writerows((result.name, *astuple(row)) for row in log.rows.values())
+        writer.writerows(map(_escape_formula, (result.name, *astuple(row))) for row in log.rows.values())
         failed = [each for each in result.expectations if each.outcome != "holds"]
-        warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed)])
+        warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed), *describe_unchecked(result.ledger)])
 
     def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> Result:
         connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
         with TerminalProgressLine(loaded) as line:
-            running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log)
+            running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log, accepted=self._accepted)
             return run(running.run_scenario()) if self._real_time else run_in_virtual_time(running)
 
     def _load_scenario_variants(
@@ -129,6 +138,22 @@ class ScenarioCommandRunner:
             raise CommandError(str(error)) from None
         click.echo(f"Waiting for a scheduler: kube-scheduler --kubeconfig {self._kubeconfig}", err=True)
         await wait_for_scheduler(cluster)
+
+
+@contextmanager
+def report_contradictions() -> Iterator[None]:
+    """Turns a failed cross-check into an error whose exit status can't be mistaken for an answer."""
+    try:
+        yield
+    except ContradictionError as error:
+        failure = CommandError(f"no answer, because a cross-check failed: {error}. This is a bug in kube-actors: please report it.")
+        failure.exit_code = _INTERNAL_ERROR
+        raise failure from None
+
+
+def _escape_formula(cell: object) -> object:
+    """Puts an apostrophe before text that a spreadsheet would compute."""
+    return f"'{cell}" if isinstance(cell, str) and cell.lstrip(" ").startswith(_FORMULA_PREFIXES) else cell
 
 
 def configure_gc_and_signals() -> None:
@@ -184,28 +209,29 @@ def format_summary(result: Result) -> str:
         (name, format_percent(mean(values)), format_percent(max(values, default=0)))
         for name, values in result.requested.items()
     ]
-    named, checks = verdict.sort_workloads_by_severity(result), result.expectations
-    shown = named[:_MAX_ROWS]
-    more = (
-        f"\n{pluralize(len(named) - len(shown), 'more workload')} fared no worse."
-        if named[_MAX_ROWS:]
-        else ""
-    )
+    named, grouped = verdict.group_expected_gaps(verdict.sort_workloads_by_severity(result))
+    shown, checks, workloads = named[:MAX_TEXT_ROWS], result.expectations, select_eventful_workloads(result)
     parts = (
         format_title(result),
         verdict.format_headline(result),
         checks and format_table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
-        shown and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown)) + more,
+        shown and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown)) + _count_hidden(named),
         *verdict.describe_availability_gaps(shown),
+        "\n".join(grouped),
         "\n".join(verdict.describe_steps(result)),
-        result.workloads
-        and format_table(WORKLOAD_HEADINGS, map(format_workload_table_row, result.workloads)),
+        "\n".join(describe_unchecked(result.ledger)),
+        workloads and format_table(WORKLOAD_HEADINGS, map(format_workload_table_row, workloads[:MAX_TEXT_ROWS])) + _count_hidden(workloads),
         requested and format_table(("requested", "on average", "at most"), requested),
         *describe_non_availability_problems(result),
         format_cost_summary(result),
         format_model_limitations(result.notes),
     )
     return "\n\n".join(str(part) for part in parts if part) + "\n"
+
+
+def _count_hidden(rows: Sequence[object]) -> str:
+    hidden = len(rows[MAX_TEXT_ROWS:])
+    return f"\n{pluralize(hidden, 'more workload')} fared no worse." if hidden else ""
 
 
 def format_model_limitations(notes: Sequence[str]) -> str:

@@ -1,12 +1,15 @@
-"""Checks a result against the scenario's expectations. Does no I/O."""
+"""Judges a run against the scenario's expectations, and records the evidence in a ledger. Does no I/O."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final, Literal
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from kube.simulation.scenario.inputs.definition import ScenarioExpectation
+from kube.simulation.scenario.ledger import BLOCKING_REASONS, CLUSTER, NOT_ASKED, OWNER_REASONS, Ledger, Omission, Outcome, compute_verdict
 from kube.simulation.scenario.names import format_name_list
+from kube.simulation.scenario.reporting.verdict import describe_other_problems
 from kube.simulation.scenario.reporting.words import (
     format_approximate_duration,
     format_duration,
@@ -15,61 +18,176 @@ from kube.simulation.scenario.reporting.words import (
     pluralize,
 )
 from kube.simulation.scenario.result import Availability, ExpectationResult, Result
+from kube.simulation.scenario.trial import Trial
 
-Outcome = Literal["holds", "fails", "unchecked"]
-EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}
-
-
-def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
-    found = set(outcomes)
-    return "fails" if "fails" in found else "unchecked" if "unchecked" in found else "holds"
+_ROOM_REASONS: Final = OWNER_REASONS | {"unlike-replacement"}
+"""A displaced pod with these omissions leaves room that it would not leave in the real cluster, so it matters
+to the expectations of other workloads too.
+"""
 
 
-def check_expectations(
-    expectations: Sequence[ScenarioExpectation], names: Sequence[str], result: Result
-) -> Iterator[ExpectationResult]:
-    """Yields a result for each check in the expectations. ``names`` gives the name of each expectation's
-    workload, as it appears in ``result``.
+class _Limit(NamedTuple):
+    """A limit on a workload's availability."""
+
+    name: str
+    holds: Callable[[Availability], bool]
+    badness: Callable[[Availability], float]
+    describe: Callable[[Availability], str]
+    needs_replacements: bool = True
+    """Whether meeting the limit depends on lost pods being replaced."""
+
+
+_NO_GAPS: Final = _Limit("no gaps", lambda each: not each.gaps, lambda each: -each.lowest, lambda _: "had a gap")
+"""The standard for a scenario that has no expectations."""
+
+
+def judge_scenario(
+    trial: Trial, expectations: Sequence[ScenarioExpectation], names: Sequence[str], accepted: Collection[str] = ()
+) -> Result:
+    """Returns the trial's result with its expectations, ledger and outcome. ``names`` gives the name of each
+    expectation's workload, as it appears in the result.
     """
+    judge = _ScenarioJudge(trial)
     for expectation, name in zip(expectations, names, strict=True):
+        judge.check_expectation(expectation, name)
+    if not expectations:
+        judge.check_everything()
+    ledger = judge.finish().close(accepted)
+    return replace(trial.result, expectations=tuple(judge.checks), ledger=ledger, outcome=compute_verdict(ledger))
+
+
+class _ScenarioJudge:
+    def __init__(self, trial: Trial) -> None:
+        self.checks: list[ExpectationResult] = []
+        self._trial, self._result = trial, trial.result
+        self._is_complete = trial.result.simulated >= trial.result.duration
+        self._ledger = trial.open_ledger(irrelevant=() if trial.has_drains else ("no-budgets",))
+        self._blocking = trial.omissions_by_workload(BLOCKING_REASONS)
+        self._pods: dict[str, list[str]] = defaultdict(list)
+        for each in trial.input_pods:
+            self._pods[each.tracked_as].append(each.subject)
+        self._asked: set[str] = set()
+        """The subjects that something was checked about."""
+
+    def check_expectation(self, expectation: ScenarioExpectation, name: str) -> None:
         concerned = [
             each
-            for each in result.availability
+            for each in self._result.availability
             if name in ("", each.name, each.workload) and any(each.desired_over_time)
         ]
-        for check in (
-            *_check_replica_expectations(expectation, concerned),
-            *_check_cluster_expectations(expectation, result),
-        ):
-            if check.outcome == "holds" and result.simulated < result.duration:
-                yield replace(check, outcome="unchecked", detail="the run was interrupted")
+        for limit in _iter_limits(expectation):
+            what = f"{expectation.workload or 'every workload'}: {limit.name}"
+            if concerned:
+                self._record_check(what, *self._check_limit(limit, concerned))
             else:
-                yield check
+                self._record_check(what, Omission("no-workloads"), "no replicas were desired at any time")
+        if expectation.max_cost is not None:
+            self._record_check(f"maxCost {expectation.max_cost:g}", *self._check_cost(expectation.max_cost))
+        if expectation.steps_complete:
+            self._record_check("stepsComplete", *self._check_steps())
+
+    def check_everything(self) -> None:
+        if self._result.availability:
+            self._check_limit(_NO_GAPS, self._result.availability)
+        measured = {each.name for each in self._result.availability}
+        others = [each.subject for each in self._trial.input_pods if each.tracked_as not in measured]
+        self._record([*others, *(f"node/{each.metadata.name}" for each in self._trial.input_nodes)], "holds")
+        problems = describe_other_problems(self._result)
+        self._record([CLUSTER], "fails" if problems else "holds", "problems", ", ".join(problems))
+
+    def finish(self) -> Ledger:
+        """Adds the failures and omissions that matter whatever the expectations are."""
+        trial, ledger = self._trial, self._ledger
+        if loss := self._result.control_plane_loss:
+            self._record([f"node/{name}" for name in loss.nodes], "fails", "control-plane")
+        # What the model lacks about a pod matters only if it, or another pod of its workload, needed a node.
+        moved = {each.name for each in self._result.availability if each.gaps or each.desired > each.initial}
+        for each in trial.input_pods:
+            is_asked = each.subject in self._asked
+            if each.is_displaced or each.tracked_as in moved:
+                relevant = (one for one in each.omissions if is_asked or one.reason in _ROOM_REASONS)
+                ledger.leave_unchecked(each.subject, *relevant)
+            if not is_asked:
+                ledger.leave_unchecked(each.subject, Omission(NOT_ASKED))
+        for name, omissions in trial.added_workloads.items():
+            if name in self._asked:
+                ledger.leave_unchecked(name, *omissions)
+        for subject in {f"node/{each.metadata.name}" for each in trial.input_nodes} - self._asked:
+            ledger.leave_unchecked(subject, Omission(NOT_ASKED))
+        return ledger
+
+    def _record(self, subjects: Sequence[str], found: Outcome | Omission, reason: str = "", detail: str = "") -> None:
+        self._asked.update(subjects)
+        for subject in subjects:
+            self._ledger.open(subject)
+            if isinstance(found, Omission):
+                self._ledger.leave_unchecked(subject, found)
+            elif found == "fails":
+                self._ledger.fail(subject, reason, detail)
+            elif found == "holds" and self._is_complete:
+                self._ledger.hold(subject)
+
+    def _record_check(self, what: str, found: Outcome | Omission, detail: str) -> None:
+        if found == "holds" and not self._is_complete:
+            found, detail = "unchecked", "the run was interrupted"
+        self._record([what], found, "expectation", detail)
+        outcome = "unchecked" if isinstance(found, Omission) else found
+        self.checks.append(ExpectationResult(what=what, outcome=outcome, detail=detail))
+
+    def _check_limit(self, limit: _Limit, concerned: Sequence[Availability]) -> tuple[Outcome | Omission, str]:
+        failing, excused = [], {}
+        for each in concerned:
+            found: Outcome | Omission = "holds" if limit.holds(each) else self._find_excuse(limit, each) or "fails"
+            self._record(self._pods.get(each.name, [each.name]), found, "expectation", limit.name)
+            if isinstance(found, Omission):
+                excused[each.name] = found
+            elif found == "fails":
+                failing.append(each)
+        if excused and not failing:
+            return next(iter(excused.values())), f"not known for {format_name_list(list(excused))}"
+        shown = sorted(failing, key=limit.badness, reverse=True) or [max(concerned, key=limit.badness)]
+        details = [f"{each.name} " * (len(concerned) > 1) + limit.describe(each) for each in shown]
+        return "fails" if failing else "holds", format_name_list(details)
+
+    def _find_excuse(self, limit: _Limit, each: Availability) -> Omission | None:
+        """Returns the omission that may have caused the workload to miss the limit, if there is one."""
+        omission = self._blocking.get(each.name)
+        if omission is None or omission.reason in OWNER_REASONS:
+            return omission
+        # Replicas that were not replaced after one drain are still missing at the next.
+        is_cumulative = each.desired > 1 and sum(
+            impact.name == each.name for step in self._result.steps for impact in step.impacts
+        ) > 1
+        return omission if each.ready < each.desired and (limit.needs_replacements or is_cumulative) else None
+
+    def _check_cost(self, most: float) -> tuple[Outcome | Omission, str]:
+        cost, unpriced = self._result.cost, self._result.unpriced
+        if cost is None:
+            return Omission("no-price"), "no node has a price"
+        detail = f"the cost is {format_money(cost)}"
+        if unpriced:
+            detail += f", without the {pluralize(unpriced, 'node')} that no group prices"
+        return "fails" if cost > most else Omission("no-price", pluralize(unpriced, "node")) if unpriced else "holds", detail
+
+    def _check_steps(self) -> tuple[Outcome | Omission, str]:
+        steps = self._result.steps
+        failed = [each for each in steps if not each.completed]
+        excuses = {each: self._trial.find_drain_excuse(each) for each in failed}
+        for step in steps:
+            if step.node:
+                found = "holds" if step.completed else excuses[step] or "fails"
+                self._record([f"node/{step.node}"], found, "blocked-drain", step.obstacle)
+        if not failed:
+            return "holds", "all were completed"
+        # A step that goes node by node has no obstacle of its own: its nodes say why it did not complete.
+        causes = [each for each in failed if each.node or each.obstacle] or failed
+        detail = f"not completed: {format_name_list([each.what for each in causes])}"
+        return (excuses[causes[0]] if all(map(excuses.get, causes)) else None) or "fails", detail
 
 
-def _check_replica_expectations(
-    expectation: ScenarioExpectation, concerned: Sequence[Availability]
-) -> Iterator[ExpectationResult]:
-    def check_limit(
-        limit: str,
-        holds: Callable[[Availability], bool],
-        badness: Callable[[Availability], float],
-        text: Callable[[Availability], str],
-    ) -> ExpectationResult:
-        what = f"{expectation.workload or 'every workload'}: {limit}"
-        if not concerned:
-            return ExpectationResult(
-                what=what, outcome="unchecked", detail="no replicas were desired at any time"
-            )
-        failing = [each for each in concerned if not holds(each)]
-        shown = sorted(failing, key=badness, reverse=True) or [max(concerned, key=badness)]
-        details = [text(each) if len(concerned) == 1 else f"{each.name} {text(each)}" for each in shown]
-        return ExpectationResult(
-            what=what, outcome="fails" if failing else "holds", detail=format_name_list(details)
-        )
-
+def _iter_limits(expectation: ScenarioExpectation) -> Iterator[_Limit]:
     if (ready := expectation.min_ready) is not None:
-        yield check_limit(
+        yield _Limit(
             f"minReady {ready}",
             lambda each: ready.is_met(each.fewest, each.lowest),
             lambda each: -each.lowest,
@@ -78,9 +196,10 @@ def _check_replica_expectations(
                 if each.gaps
                 else "had no gap"
             ),
+            needs_replacements=False,
         )
     if (downtime := expectation.max_downtime) is not None:
-        yield check_limit(
+        yield _Limit(
             f"maxDowntime {format_duration(downtime)}",
             # A limit of 0 also forbids an instant with no ready replica. Simulated pods can start instantly,
             # but real pods can't.
@@ -93,9 +212,10 @@ def _check_replica_expectations(
             lambda each: (
                 f"was without service for {format_duration(0) if each.lowest else format_approximate_duration(each.downtime)}{' and still is' if _wants_replicas_but_none_ready(each) else ''}"
             ),
+            needs_replacements=downtime > 0,
         )
     if (recovery := expectation.max_recovery) is not None:
-        yield check_limit(
+        yield _Limit(
             f"maxRecovery {format_duration(recovery)}",
             lambda each: each.recovery <= recovery and each.ready >= each.desired,
             lambda each: each.recovery,
@@ -107,26 +227,3 @@ def _check_replica_expectations(
 
 def _wants_replicas_but_none_ready(each: Availability) -> bool:
     return each.desired > 0 and not each.ready
-
-
-def _check_cluster_expectations(
-    expectation: ScenarioExpectation, result: Result
-) -> Iterator[ExpectationResult]:
-    if (most := expectation.max_cost) is not None:
-        what = f"maxCost {most:g}"
-        if result.cost is None:
-            yield ExpectationResult(what=what, outcome="unchecked", detail="no node has a price")
-        else:
-            rest = (
-                f", without the {pluralize(result.unpriced, 'node')} that no group prices"
-                if result.unpriced
-                else ""
-            )
-            outcome: Outcome = "holds" if result.cost <= most else "fails"
-            yield ExpectationResult(
-                what=what, outcome=outcome, detail=f"the cost is {format_money(result.cost)}{rest}"
-            )
-    if expectation.steps_complete:
-        failed = [each.what for each in result.steps if not each.completed and not each.node]
-        detail = f"not completed: {format_name_list(failed)}" if failed else "all were completed"
-        yield ExpectationResult(what="stepsComplete", outcome="fails" if failed else "holds", detail=detail)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kube.actors.cluster.cluster import Cluster
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
@@ -42,21 +43,21 @@ class ClusterObserver:
         self._tasks = tasks
         self._has_gaps = asyncio.Event()
 
-    async def start(self, on_node: Callable[[float, Node | None, Node | None], None]) -> Lister[Pod]:
-        """Starts the informers, owners before dependents. Returns the pod lister once all existing objects
-        have been processed.
+    async def start(self, on_node: Callable[[float, Node | None, Node | None], None], *, has_autoscalers: bool) -> tuple[Lister[Node], Lister[Pod]]:
+        """Starts the informers, owners before dependents. Returns once all existing objects have been processed.
         """
         measured = self._measured
         measured.collector.has_begun = False
-        await self._start_informer(Node, measured.on_node_change, on_node)
+        nodes: Lister[Node] = await self._start_informer(Node, measured.on_node_change, on_node)
         for kind in CONTROLLERS:
             await self._start_informer(kind, measured.tracker.on_controller_change)
+        if has_autoscalers:
+            await self._start_informer(HorizontalPodAutoscaler, measured.on_autoscaler_change)
         await self._start_informer(Event, measured.on_event_change)
         pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change)
-        measured.collector.has_begun = True
-        measured.tracker.record_initial_state(self._cluster.system.clock.now())
+        measured.begin(self._cluster.system.clock.now(), nodes.list(), pods.list())
         self._tasks.start(self._diagnose_availability_gaps(), name="causes")
-        return pods
+        return nodes, pods
 
     async def _start_informer(
         self, kind: type[Any], *takers: Callable[[float, Any, Any], None]

@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
+from kube.simulation.scenario.ledger import LedgerEntry, Outcome
+from kube.simulation.scenario.measuring.load import LoadTracker
 from kube.simulation.scenario.measuring.availability import (
     STARTUP_REASONS,
     AvailabilityGapRecord,
@@ -30,13 +32,6 @@ from kube.simulation.scenario.measuring.periods import (
     TimeWeightedGauge,
     count_started_periods,
 )
-
-MAX_HEATMAP_ROWS: Final = 90
-"""If there are more nodes than this, adjacent nodes share a row in the heat map."""
-WAIT_SMOOTHING_PERIODS: Final = 4
-"""Scheduling wait times are smoothed over this many periods before and after each period."""
-OTHER_WORKLOAD_NAME: Final = "(other)"
-"""The workload name used for pods that belong to no scenario workload."""
 
 
 class _CamelCaseStruct(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -66,7 +61,7 @@ class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """What happened to the pods of one workload in a scenario."""
 
     name: str
-    """The workload's name in the scenario."""
+    """The workload's name in the scenario, or a reference such as ``deployment/web``."""
     created: int
     """The number of pods that were created."""
     waiting: int
@@ -227,8 +222,8 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
                 )
                 for gap in replicas.gaps
             ),
-            ready_over_time=_round_values(replicas.ready_level.period_means(now)),
-            desired_over_time=_round_values(replicas.desired_level.period_means(now)),
+            ready_over_time=round_values(replicas.ready_level.period_means(now)),
+            desired_over_time=round_values(replicas.desired_level.period_means(now)),
         )
 
 
@@ -277,12 +272,57 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The effect on each workload of draining ``node``. Set only when nodes are drained one at a time."""
 
 
+class Load(_CamelCaseStruct, frozen=True, kw_only=True):
+    """A workload's CPU load, against what its ready pods could serve."""
+
+    name: str
+    """The reference of the workload, such as ``deployment/web``."""
+    load: tuple[float, ...]
+    """The load in each period, in CPUs."""
+    capacity: tuple[float, ...]
+    """The CPUs that the ready pods could use in each period, given their limits and their nodes."""
+    unserved: float
+    """The fraction of the whole run's load that exceeded the capacity."""
+
+    @classmethod
+    def from_tracker(cls, name: str, tracker: LoadTracker, now: float) -> "Load":
+        tracker.advance(now)
+        total = tracker.load.time_integral_until(now)
+        unserved = tracker.unserved.time_integral_until(now) if tracker.capacity.highest else total
+        return cls(
+            name=name,
+            load=round_values(tracker.load.period_means(now)),
+            capacity=round_values(tracker.capacity.period_means(now)),
+            unserved=round(unserved / total, 4) if total else 0.0,
+        )
+
+
+class AutoscalerAtMaximum(_CamelCaseStruct, frozen=True, kw_only=True):
+    """A HorizontalPodAutoscaler that wanted more than its maximum, or a full node group while pods waited."""
+
+    target: str
+    """What it scales, such as ``deployment/web`` or ``node group spot``."""
+    maximum: int
+    """The maximum number of replicas or nodes."""
+    seconds: float
+    """For how long the maximum held it back."""
+
+
+class ControlPlaneLoss(_CamelCaseStruct, frozen=True, kw_only=True):
+    """The first moment at which the nodes of etcd, or of the control plane, had no majority."""
+
+    at: float
+    """The time, in seconds of scenario time."""
+    nodes: tuple[str, ...]
+    """The members that were down."""
+
+
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The outcome of an expectation."""
 
     what: str
     """A description of the check, such as ``every workload: minReady 2``."""
-    outcome: Literal["holds", "fails", "unchecked"]
+    outcome: Outcome
     """Whether the expectation was met. ``unchecked`` means that there was no data, or that the run was
     interrupted before any violation.
     """
@@ -355,168 +395,21 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """The number of nodes without a price, which are excluded from ``cost``."""
     notes: tuple[str, ...] = ()
     """Notes on what the simulation does not model for this scenario."""
+    initial_cost_per_hour: float | None = None
+    """The hourly price of the nodes at the start, or None if no node has a price."""
+    final_cost_per_hour: float | None = None
+    """The hourly price of the nodes at the end, or None if no node has a price."""
+    load: tuple[Load, ...] = ()
+    """The load and capacity of each workload that has a ``load``."""
+    autoscalers_at_maximum: tuple[AutoscalerAtMaximum, ...] = ()
+    """The autoscalers that their maximum held back."""
+    control_plane_loss: ControlPlaneLoss | None = None
+    """Set if the control plane lost its majority. The simulation continues, but a real cluster would not."""
+    ledger: tuple[LedgerEntry, ...] = ()
+    """An entry for each pod and node of the input, each workload that the scenario adds, and each expectation."""
+    outcome: Outcome = "unchecked"
+    """The verdict of the ledger. Without expectations, every problem in the headline counts as a failure."""
 
 
-def build_scenario_result(
-    measured: ScenarioMeasurements,
-    now: float,
-    pods: Iterable[Pod],
-    **facts: Any,
-) -> Result:
-    """Finalizes the measurements and builds the scenario's result. ``measured`` must not be updated
-    afterwards.
-
-    ``pods`` are the pods that currently exist. The keyword arguments supply the remaining fields of the
-    result.
-    """
-    collector, fleet = measured.collector, measured.fleet
-    still: Counter[str] = Counter()
-    reasons: Counter[tuple[str, str]] = Counter()
-    stuck: Counter[str] = Counter()
-    obstacles: dict[str, Counter[str]] = defaultdict(Counter)
-    unready: Counter[str] = Counter()
-    for pod in pods:
-        name = pod.metadata.labels.get(WORKLOAD_LABEL, "")
-        unready[name] += collector.end_unready_interval(now, pod)
-        if pod.metadata.uid in collector.waiting:
-            still[name] += 1
-            scheduled = find_condition(pod.status.conditions, POD_SCHEDULED)
-            if scheduled is not None and is_unschedulable(scheduled):
-                reasons[name, scheduled.message] += 1
-            collector.record_scheduling_wait_time(now, pod)
-        elif why := container_start_error(pod):
-            stuck[name] += 1
-            obstacles[name][why] += 1
-    every = DurationHistogram()
-    for record in collector.workloads.values():
-        every.merge(record.waits)
-    periods = range(count_started_periods(now, collector.length))
-    return Result(
-        simulated=now,
-        period=collector.length,
-        workloads=tuple(
-            replace(
-                _build_workload_result(name, record, still[name], reasons),
-                stuck=stuck[name],
-                still_unready=unready[name],
-                obstacle=max(obstacles[name], key=obstacles[name].__getitem__, default=""),
-            )
-            for name, record in collector.workloads.items()
-        ),
-        waits=WaitTimes.from_histogram(every),
-        pods={
-            each.value: _round_values(collector.stages[each].period_means(now))
-            for each in PodStage
-            if each is not PodStage.ENDED
-        },
-        wait={
-            name or OTHER_WORKLOAD_NAME: _round_values(_rolling_p95_wait(record.waits_then, periods))
-            for name, record in collector.workloads.items()
-        },
-        decisions=_round_values(collector.bound.rates(now)),
-        refusals=_round_values(collector.turned_away.rates(now)),
-        requested={
-            name: _round_values(
-                [
-                    share and share / room if room else 0.0
-                    for share, room in zip(
-                        level.period_means(now), collector.allocatable[name].period_means(now), strict=True
-                    )
-                ]
-            )
-            for name, level in sorted(collector.requested.items(), key=_resource_sort_key)
-            if level.highest
-        },
-        nodes=_build_node_heatmap_rows(collector.nodes, now),
-        availability=tuple(
-            Availability.from_stats(each, now) for each in measured.tracker.workloads.values()
-        ),
-        warnings=tuple(
-            f"{name}: {reason}: {message}" for (name, reason), message in measured.warnings.items()
-        ),
-        node_counts={name: _round_values(level.period_means(now)) for name, level in fleet.groups.items()},
-        node_hours=round(fleet.node_hours(now), 4),
-        cost=None if (cost := fleet.total_cost(now)) is None else round(cost, 4),
-        unpriced=len(fleet.unpriced),
-        **facts,
-    )
-
-
-def _resource_sort_key(resource: tuple[str, TimeWeightedGauge]) -> tuple[bool, str]:
-    """Sorts extended resources last, so that the standard resources get the same colors in compared charts."""
-    name, _ = resource
-    return "/" in name, name
-
-
-def _rolling_p95_wait(waits: Mapping[int, DurationHistogram], periods: range) -> Iterator[float]:
-    """Yields each period's 95th percentile wait over a sliding window, because a single period may have few
-    pods. An empty window repeats the previous value.
-    """
-    last = 0.0
-    for period in periods:
-        around = DurationHistogram()
-        for near in range(period - WAIT_SMOOTHING_PERIODS, period + WAIT_SMOOTHING_PERIODS + 1):
-            if near in waits:
-                around.merge(waits[near])
-        if around.count:
-            last = around.quantile(0.95)
-        yield last
-
-
-def _round_values(values: Iterable[float]) -> tuple[float, ...]:
+def round_values(values: Iterable[float]) -> tuple[float, ...]:
     return tuple(round(value, 4) for value in values)
-
-
-def _build_workload_result(
-    name: str, record: WorkloadPodStats, waiting: int, reasons: Counter[tuple[str, str]]
-) -> WorkloadResult:
-    own = [(count, message) for (owner, message), count in reasons.items() if owner == name]
-    return WorkloadResult(
-        name=name or OTHER_WORKLOAD_NAME,
-        created=record.created,
-        waiting=waiting,
-        succeeded=record.succeeded,
-        failed=record.failed,
-        restarts=record.restarts,
-        disruptions=dict(record.disruptions),
-        waits=WaitTimes.from_histogram(record.waits),
-        reason=max(own)[1] if own else "",
-        refused=record.refused,
-        refusal=record.refusal,
-        unready=record.unready,
-        unready_seconds=round(record.unready_seconds, 3),
-        longest_unready=round(record.longest_unready, 3),
-    )
-
-
-_DIGITS_PATTERN: Final = re.compile(r"(\d+)")
-
-
-def _build_node_heatmap_rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
-    """Sorts the nodes by zone and name, and groups them into as many rows as the report can show."""
-
-    def node_sort_key(name: str) -> tuple[str, list[str | int]]:
-        parts = _DIGITS_PATTERN.split(name)
-        return nodes[name].zone, [int(part) if index % 2 else part for index, part in enumerate(parts)]
-
-    names = sorted(nodes, key=node_sort_key)
-    size = -(-len(names) // MAX_HEATMAP_ROWS) or 1
-    rows: list[NodeRow] = []
-    while names:
-        zone = nodes[names[0]].zone
-        group = [name for name in names[:size] if nodes[name].zone == zone]
-        del names[: len(group)]
-        rows.append(
-            NodeRow(
-                names=tuple(group),
-                zone=zone,
-                fullness=_column_means([nodes[name].fullness.period_means(now) for name in group]),
-                readiness=_column_means([nodes[name].readiness.period_means(now) for name in group]),
-                presence=_column_means([nodes[name].presence.period_means(now) for name in group]),
-            )
-        )
-    return tuple(rows)
-
-
-def _column_means(rows: list[list[float]]) -> tuple[float, ...]:
-    return _round_values([sum(column) / len(rows) for column in zip(*rows, strict=True)])

@@ -2,7 +2,8 @@
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections import Counter
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from math import ceil, inf
 from typing import Final
 
@@ -11,7 +12,9 @@ from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
-from kube.api.types.core_v1 import Node
+from kube.api.helpers.pods import is_pod_active
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
+from kube.api.types.core_v1 import Node, Pod
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
@@ -21,7 +24,14 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop
-from kube.simulation.scenario.expectations import check_expectations
+from kube.simulation.scenario.coverage import Coverage, find_dump_omissions
+from kube.simulation.scenario.cross_checks import check_steps
+from kube.simulation.scenario.expectations import judge_scenario
+from kube.simulation.scenario.ledger import parse_accepted_reasons
+from kube.simulation.scenario.measuring.node_kinds import NodeKinds
+from kube.simulation.scenario.reporting.redaction import redact_scenario
+from kube.simulation.scenario.result_builder import build_scenario_result
+from kube.simulation.scenario.trial import Trial
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.inputs.manifests import has_pods
@@ -30,10 +40,11 @@ from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
+from kube.simulation.scenario.measuring.periods import PERIODS
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.observer import ClusterObserver
 from kube.simulation.scenario.player import ScenarioExecutor
-from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Outage, Result, build_scenario_result
+from kube.simulation.scenario.result import Outage, Result
 from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
@@ -74,20 +85,27 @@ def simulate(
     seed: int | None = None,
     progress: Report | None = None,
     interruptible: bool = False,
+    accept: str | Iterable[str] = (),
 ) -> Result:
     """Runs a scenario file in virtual time on a new event loop. ``seed`` overrides the seed in the file.
+    ``accept`` names reasons for not being checked that the result's ``outcome`` disregards.
 
     With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. If an event loop
-    is already running, call this function from another thread. Raises ConfigFileError.
+    is already running, call this function from another thread. Raises ConfigFileError, and ValueError for an unknown reason.
     """
+    accepted = parse_accepted_reasons(accept)
     require_non_async_function("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
-    return run_in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible))
+    return run_in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible, accepted=accepted))
 
 
 def run_in_virtual_time(run: "ScenarioRun") -> Result:
+    return run.judge(run_trial_in_virtual_time(run))
+
+
+def run_trial_in_virtual_time(run: "ScenarioRun") -> Trial:
     with asyncio.Runner(loop_factory=_create_loop) as runner:
-        return runner.run(run.run_scenario())
+        return runner.run(run.run_trial())
 
 
 def _create_loop() -> VirtualTimeLoop:
@@ -108,14 +126,18 @@ class ScenarioRun:
         interruptible: bool = False,
         connect: Connect | None = None,
         log: PodTimeline | None = None,
-        ends_with_steps: bool = False,
+        settle: float | None = None,
+        inspect: Connect | None = None,
+        accepted: Collection[str] = (),
     ) -> None:
         """Sets up the run.
 
         - ``interruptible``: cancelling the task ends the run early, but still returns a result.
         - ``connect``: is called with the cluster, and must return once an external scheduler is running.
         - ``log``: receives a CSV row for each pod.
-        - ``ends_with_steps``: the run ends after its last step, and the duration is only an upper limit.
+        - ``settle``: the run ends this many seconds after its last step, and the duration is only an upper limit.
+        - ``inspect``: is called with the cluster at the end.
+        - ``accepted``: the reasons for not being checked that the outcome disregards.
         """
         self.loaded = loaded
         self.seed = loaded.scenario.seed if seed is None else seed
@@ -123,13 +145,15 @@ class ScenarioRun:
         self._interruptible = interruptible
         self._connect = connect
         workloads = [name for name, objects in loaded.objects.items() if has_pods(objects)]
-        collector = StatsCollector(loaded.scenario.duration, workloads)
         tasks = {each.name for each in loaded.scenario.workloads if each.arrivals is not None}
+        tracker = AvailabilityTracker(loaded.scenario.duration / PERIODS, tasks)
+        collector = StatsCollector(loaded.scenario.duration, workloads, tracker.name_workload)
         fleet = NodeCostTracker(collector.length, self._node_group_and_price)
-        self._measured = ScenarioMeasurements(
-            collector, AvailabilityTracker(collector.length, tasks), fleet, log
-        )
-        self._ends_with_steps = ends_with_steps
+        self._measured = ScenarioMeasurements(collector, tracker, fleet, log, loaded.loads)
+        self._node_kinds = NodeKinds()
+        self._settle = settle
+        self._inspect = inspect
+        self._accepted = accepted
         self._start_time = inf
 
     @property
@@ -140,10 +164,17 @@ class ScenarioRun:
 
     def _node_group_and_price(self, node: Node) -> tuple[str, float | None]:
         group = find_node_group(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
-        return (OTHER_WORKLOAD_NAME, None) if group is None else (group.name, group.price)
+        return (self._node_kinds.name_kind(node), None) if group is None else (group.name, group.price)
 
     async def run_scenario(self) -> Result:
         """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be invalid."""
+        return self.judge(await self.run_trial())
+
+    def judge(self, trial: Trial) -> Result:
+        return judge_scenario(trial, self.loaded.scenario.expect, self.loaded.expected, self._accepted)
+
+    async def run_trial(self) -> Trial:
+        """Runs the scenario, and returns the evidence without judging it. Raises ConfigFileError."""
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:
             if self.loaded.has_extenders:
@@ -187,14 +218,18 @@ class ScenarioRun:
             scheduler_config=loaded.scheduler,
         )
 
-    async def _execute_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
+    async def _execute_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Trial:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
         player = ScenarioExecutor(
             cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
         )
         await player.create_prerequisites()
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
-        pods = await observer.start(player.on_node_change)
+        objects = loaded.all_objects()
+        has_autoscalers = any(isinstance(obj, HorizontalPodAutoscaler) for obj in objects)
+        nodes, pods = await observer.start(player.on_node_change, has_autoscalers=has_autoscalers)
+        input_nodes = nodes.list()
+        input_pods = self._name_workloads(loaded.origin.objects_of_kind(Pod) if loaded.origin else ())
         steps = AdminActionRunner(
             cluster,
             loaded,
@@ -207,7 +242,7 @@ class ScenarioRun:
         player.start(steps)
         try:
             await self._wait_until_finished(scenario, steps)
-            end = duration = self.now if self._ends_with_steps else float(scenario.duration)
+            end = duration = float(scenario.duration) if self._settle is None else self.now
         except asyncio.CancelledError:
             task = asyncio.current_task()
             if not self._interruptible or task is None:
@@ -225,9 +260,10 @@ class ScenarioRun:
             measured,
             max(end, self.now),
             pods.list(),
+            {group.name: group.max for group in scenario.nodes if group.max is not None},
             name=loaded.name,
             description=scenario.description,
-            scenario=loaded.text,
+            scenario=redact_scenario(loaded.text, objects),
             seed=self.seed,
             version=VERSION,
             kubernetes_version=KUBERNETES_GIT_VERSION,
@@ -236,21 +272,55 @@ class ScenarioRun:
             duration=duration,
             outages=_scheduled_outages(scenario, end),
             steps=tuple(steps.results),
-            notes=(*loaded.notes, *describe_unsimulated_features(loaded.all_objects(), schedulers)),
+            notes=(*loaded.notes, *describe_unsimulated_features(objects, schedulers)),
         )
-        return replace(
-            result, expectations=tuple(check_expectations(scenario.expect, loaded.expected, result))
+        check_steps(result.steps)
+        trial = self._build_trial(
+            result, Coverage(objects, schedulers), (input_nodes, input_pods), (nodes.list(), pods.list())
+        )
+        if self._inspect is not None:
+            await self._inspect(cluster)
+        return trial
+
+    def _name_workloads(self, pods: Iterable[Pod]) -> list[tuple[Pod, str]]:
+        return [(pod, self._measured.tracker.name_workload(pod)) for pod in pods]
+
+    def _build_trial(
+        self,
+        result: Result,
+        coverage: Coverage,
+        start: tuple[Sequence[Node], Sequence[tuple[Pod, str]]],
+        end: tuple[Sequence[Node], Sequence[Pod]],
+    ) -> Trial:
+        (input_nodes, initial), (nodes, pods), origin = start, end, self.loaded.origin
+        final = self._name_workloads(pods)
+        samples = {workload: pod for pod, workload in final}
+        added = {each.name for each in result.availability if each.gaps} - {name for _, name in initial}
+        return Trial(
+            result=result,
+            input_nodes=input_nodes,
+            input_pods=list(coverage.follow_pods(initial, final)),
+            omissions=list(find_dump_omissions(origin, initial)) if origin else (),
+            added_workloads={
+                name: tuple(coverage.find_omissions(samples[name], is_from_dump=False))
+                for name in sorted(added & samples.keys())
+            },
+            has_drains=any(step.action in ("drain", "upgrade", "interrupt") for step in self.loaded.scenario.steps),
+            nodes=nodes,
+            pods=pods,
+            placed=Counter(workload for pod, workload in final if pod.spec.node_name and is_pod_active(pod)),
         )
 
     async def _wait_until_finished(self, scenario: Scenario, steps: AdminActionRunner) -> None:
         """Waits for the scenario to end, and reports progress meanwhile."""
         collector = self._measured.collector
-        parts = ceil(scenario.duration / _STEP_POLL_SECONDS) if self._ends_with_steps else PROGRESS_REPORTS
+        parts = PROGRESS_REPORTS if self._settle is None else ceil(scenario.duration / _STEP_POLL_SECONDS)
         for part in range(1, parts + 1):
             await asyncio.sleep(
                 self._start_time + scenario.duration * part / parts - asyncio.get_running_loop().time()
             )
-            if self._ends_with_steps and not steps.unfinished:
+            if self._settle is not None and not steps.unfinished:
+                await asyncio.sleep(min(self._settle, scenario.duration - self.now))
                 return
             if self._progress is not None:
                 self._progress(

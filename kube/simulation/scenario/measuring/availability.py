@@ -5,8 +5,9 @@ node that exists and is powered on. The node is checked directly, because pod st
 about a minute later.
 """
 
+import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
 from msgspec import Struct
@@ -16,8 +17,10 @@ from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSe
 from kube.api.types.core_v1 import Pod, ReplicationController
 from kube.apimachinery.meta.accessor import controller_of, has_condition
 from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, WORKLOAD_LABEL
+from kube.simulation.scenario.measuring.control_plane import QuorumTracker
 from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
-from kube.simulation.scenario.names import object_reference
+from kube.simulation.scenario.names import format_reference, object_reference
+from kube.snapshots.marks import ABSENT_OWNER
 from kube.why.evidence import Finding, PodEvidence
 from kube.why.findings import collect_findings
 
@@ -26,6 +29,8 @@ STARTUP_REASONS: Final = frozenset(
     ("ContainerCreating", "PodInitializing", "NotReady", "Unhealthy", "MissingPods")
 )
 """Reasons that ``kube why`` reports even for pods that are starting normally."""
+_CRON_JOB_SUFFIX: Final = re.compile(r"-\d{8,10}$")
+"""A CronJob appends the scheduled time to the names of its Jobs."""
 _MAX_GAPS: Final = 20
 _MAX_CAUSES: Final = 5
 
@@ -166,6 +171,9 @@ class AvailabilityTracker:
         """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
+        self.quorum = QuorumTracker()
+        self.readiness_listeners: dict[str, Callable[[float, Pod, bool], None]] = {}
+        """Maps a workload to a function that is called when one of its replicas becomes ready or unready."""
         self._length = length
         self._tasks = tasks
         self._owners: dict[str, WorkloadAvailabilityStats] = {}
@@ -222,6 +230,8 @@ class AvailabilityTracker:
         if replicas.kind == "Pod":  # a bare pod counts as one desired replica until the user deletes it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
+        if is_ready != was_ready and (listener := self.readiness_listeners.get(replicas.name)):
+            listener(now, pod, is_ready)
         if was_ready and not is_ready:
             self._record_ready_replica_loss(now, replicas, pod)
 
@@ -235,6 +245,7 @@ class AvailabilityTracker:
             del self._lost_nodes[name]
         else:
             self._lost_nodes[name] = loss
+        self.quorum.record_power(now, name, is_off=loss is not None)
         for pod in list(self._on_node[name].values()):
             self.on_pod_change(now, pod, pod)
 
@@ -244,6 +255,23 @@ class AvailabilityTracker:
         """
         replicas, is_ready = self._pods.get(pod.metadata.uid, (None, False))
         return ("", 0) if replicas is None else (replicas.name, replicas.ready if is_ready else 0)
+
+    def name_workload(self, pod: Pod) -> str:
+        """Returns a reference to the object that a user would call the pod's workload, whether or not its
+        controller runs here.
+        """
+        owner = controller_of(pod.metadata)
+        if owner is not None and owner.uid in self._owners:
+            return self._owners[owner.uid].name
+        if is_mirror_pod(pod):
+            kind, name = "static", pod.metadata.name.removesuffix(f"-{pod.spec.node_name}")
+        elif owner is not None:
+            kind, name = owner.kind, owner.name
+        else:
+            kind, _, name = pod.metadata.annotations.get(ABSENT_OWNER, f"Pod/{pod.metadata.name}").partition("/")
+        if kind == "Job" and _CRON_JOB_SUFFIX.search(name):
+            kind, name = "CronJob", _CRON_JOB_SUFFIX.sub("", name)
+        return format_reference(pod.metadata.namespace, kind, name)
 
     def _find_pod_workload(self, pod: Pod) -> WorkloadAvailabilityStats | None:
         owner = controller_of(pod.metadata)

@@ -4,7 +4,7 @@ Per-pod state is kept only while the pod exists, so memory does not grow with th
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from enum import Enum
 from typing import Final
 
@@ -106,8 +106,13 @@ class NodeRecord:
 class StatsCollector:
     """Collects pod and node statistics. ``now`` arguments are seconds since the start of the run."""
 
-    def __init__(self, duration: float, workloads: Iterable[str] = ()) -> None:
-        """``workloads`` determines the order of the workload records."""
+    def __init__(self, duration: float, workloads: Iterable[str] = (), name_workload: Callable[[Pod], str] = lambda _: "") -> None:
+        """``workloads`` determines the order of the workload records. ``name_workload`` is called for pods
+        that belong to none of the scenario's workloads.
+        """
+        self._name_workload = name_workload
+        self._names: dict[str, str] = {}
+        """Maps the UID of each such pod to its workload, so that it stays there if its owner is deleted."""
         self.length = length = duration / PERIODS
         """The seconds that each data point of a time series covers."""
         self.stages = {each: TimeWeightedGauge(length) for each in PodStage}
@@ -137,7 +142,7 @@ class StatsCollector:
         """Handles the creation (``old`` is None), update or deletion (``new`` is None) of a pod."""
         pod = new if new is not None else old
         assert pod is not None
-        record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
+        record = self.workloads[self.get_workload_name(pod)]
         before, after = (
             None if old is None else classify_pod_stage(old),
             None if new is None else classify_pod_stage(new),
@@ -161,6 +166,14 @@ class StatsCollector:
             self._track_readiness(now, pod, after)
         if new is not None and new.status is not (None if old is None else old.status):
             self._record_status_change(now, record, old, new)
+        if new is None:
+            self._names.pop(pod.metadata.uid, None)
+
+    def get_workload_name(self, pod: Pod) -> str:
+        name = pod.metadata.labels.get(WORKLOAD_LABEL) or self._names.get(pod.metadata.uid)
+        if name is None:
+            name = self._names[pod.metadata.uid] = self._name_workload(pod)
+        return name
 
     def _record_stage_change(
         self, now: float, record: WorkloadPodStats, before: PodStage | None, after: PodStage | None, pod: Pod
@@ -178,7 +191,7 @@ class StatsCollector:
     def record_scheduling_wait_time(self, now: float, pod: Pod) -> None:
         """Records the pod's scheduling wait, once it is bound or has stopped waiting for another reason."""
         since = self.waiting.pop(pod.metadata.uid)
-        record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
+        record = self.workloads[self.get_workload_name(pod)]
         record.waits.add(now - since)
         record.waits_then[min(int(since / self.length), PERIODS - 1)].add(now - since)
 
@@ -203,7 +216,7 @@ class StatsCollector:
         seconds = now - self.unready.pop(pod.metadata.uid, now)
         if seconds < MIN_UNREADY_SECONDS:
             return False
-        record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
+        record = self.workloads[self.get_workload_name(pod)]
         record.unready += pod.metadata.uid not in self._were_unready
         self._were_unready.add(pod.metadata.uid)
         record.unready_seconds += seconds

@@ -20,6 +20,7 @@ class NodeCostTracker:
         """The names of the nodes without a price."""
         self.is_priced = False
         """Whether any node has a price."""
+        self.initial_cost_per_hour: float | None = None
         self._classify = classify
         self._nodes = TimeWeightedGauge(length)
         self._spending = TimeWeightedGauge(length)
@@ -40,6 +41,10 @@ class NodeCostTracker:
         self.groups[group].add(now, sign)
         self._nodes.add(now, sign)
         self._spending.add(now, sign * price)
+
+    @property
+    def cost_per_hour(self) -> float | None:
+        return round(sum(price for _, price in self._present.values()), 4) if self.is_priced else None
 
     def node_hours(self, now: float) -> float:
         return self._nodes.time_integral_until(now) / _HOUR

@@ -1,11 +1,18 @@
 """Holds all measurements of a run, and dispatches pod, node and Event changes to them. Does no I/O."""
 
+from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Event, Node, Pod
+from kube.apimachinery.quantity import NANO
+from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
+from kube.simulation.scenario.measuring.load import LoadTracker, is_held_at_maximum
+from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.names import format_reference
 from kube.why.evidence import Finding
@@ -43,15 +50,44 @@ class ScenarioMeasurements:
         tracker: AvailabilityTracker,
         fleet: NodeCostTracker,
         log: PodTimeline | None,
+        loads: Mapping[str, TimeSeries],
     ) -> None:
         self.collector = collector
         self.tracker = tracker
         self.fleet = fleet
         self.log = log
+        self.loads = {name: LoadTracker(series, collector.length) for name, series in loads.items()}
+        for name, load in self.loads.items():
+            tracker.readiness_listeners[name] = partial(self._record_capacity, load)
+        self.at_maximum: dict[tuple[str, int], TimeWeightedGauge] = {}
+        """Maps (workload, maxReplicas) to a gauge that is 1 while its autoscaler wants more replicas."""
         self.warnings: dict[tuple[str, str], str] = {}
         """Maps (object, reason) to the message of the latest warning Event, for example about a Job that
         can't create pods.
         """
+
+    def begin(self, epoch: float, nodes: Sequence[Node], pods: Sequence[Pod]) -> None:
+        """Records the initial state, after all existing objects have been reported."""
+        self.collector.has_begun = True
+        self.tracker.record_initial_state(epoch)
+        self.tracker.quorum.begin(nodes, pods)
+        self.fleet.initial_cost_per_hour = self.fleet.cost_per_hour
+
+    def _record_capacity(self, load: LoadTracker, now: float, pod: Pod, is_ready: bool) -> None:
+        node = self.collector.nodes.get(pod.spec.node_name)
+        cpus = node.allocatable.get("cpu", 0) / NANO if node else 0.0
+        load.record_readiness(now, pod, cpus, is_ready=is_ready)
+
+    def on_autoscaler_change(
+        self, now: float, old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None
+    ) -> None:
+        for each, change in ((old, -1), (new, 1)):
+            if each is not None and is_held_at_maximum(each):
+                target = each.spec.scale_target_ref
+                key = format_reference(each.metadata.namespace, target.kind, target.name), each.spec.max_replicas
+                if key not in self.at_maximum:
+                    self.at_maximum[key] = TimeWeightedGauge(self.collector.length)
+                self.at_maximum[key].add(now, change)
 
     def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         self.collector.on_pod_change(now, old, new)
@@ -62,6 +98,7 @@ class ScenarioMeasurements:
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         self.collector.on_node_change(now, old, new)
         self.fleet.on_node_change(now, old, new)
+        self.tracker.quorum.on_node_change(now, old, new)
         if old is not None and new is None:
             name = old.metadata.name
             self.tracker.record_node_failure(

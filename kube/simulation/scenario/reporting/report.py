@@ -11,13 +11,16 @@ from kube.simulation.scenario.reporting import charts, verdict
 from kube.simulation.scenario.reporting.charts import ChartScale, Series
 from kube.simulation.scenario.reporting.report_style import STYLE
 from kube.simulation.scenario.reporting.summary import (
+    MAX_TEXT_ROWS,
     WORKLOAD_HEADINGS,
     build_comparison_table,
     describe_non_availability_problems,
     format_key_figures,
     format_title,
     format_workload_table_row,
+    select_eventful_workloads,
 )
+from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_number,
@@ -57,7 +60,7 @@ _CHARTS: Final = (
     _ChartSpec(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
-        lambda result: result.wait,
+        lambda result: dict(sorted(result.wait.items(), key=lambda item: -max(item[1], default=0))[:6]) if len(result.wait) > 6 else result.wait,
         charts.draw_line_chart,
         format_duration,
     ),
@@ -105,6 +108,8 @@ def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
         yield f'<section class="columns">{_render_div_per_result(results, _render_key_figures)}</section>'
     else:
         yield f'<section class="columns"><figure><h2>Comparison</h2>{_render_table(*build_comparison_table(results))}</figure></section>'
+    if loaded := dict.fromkeys(each.name for result in results for each in result.load):
+        yield from _render_charts([_build_load_chart(name) for name in loaded], results)
     if any(result.availability for result in results):
         yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_replica_table(result, results))}</section>'
     yield from _render_charts(_CHARTS[:2], results)
@@ -112,6 +117,14 @@ def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
     yield from _render_charts(_CHARTS[2:], results)
     yield f'<section class="columns one">{_render_workload_table(results)}</section>'
     yield f'<section class="columns">{_render_div_per_result(results, _render_scenario_source)}</section>'
+
+
+def _build_load_chart(name: str) -> _ChartSpec:
+    def series(result: Result) -> Series:
+        found = [each for each in result.load if each.name == name]
+        return {"capacity of the ready pods": found[0].capacity, "load": found[0].load} if found else {}
+
+    return _ChartSpec("Load against capacity", f"of {escape(name)}, in CPUs", series, charts.draw_line_chart, format_rate)
 
 
 def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> Iterator[str]:
@@ -141,15 +154,20 @@ def _render_verdict(result: Result) -> str:
     ]
     notes = f"<h2>What the model leaves out</h2>{_render_paragraphs(result.notes)}" if result.notes else ""
     return (
-        f'<figure class="verdict {"fails" if verdict.describe_problems(result) else "holds"}">'
+        f'<figure class="verdict {result.outcome}">'
         f"<h3>{escape(verdict.format_headline(result))}</h3>{''.join(checks)}"
-        f"{_render_paragraphs(verdict.describe_steps(result))}<div>{notes}</div></figure>"
+        f"{_render_paragraphs([*verdict.describe_steps(result), *describe_unchecked(result.ledger)])}<div>{notes}</div></figure>"
     )
 
 
 def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     """Renders each workload's ready replicas as a sparkline, and lists why replicas were unavailable."""
-    named, rows = verdict.sort_workloads_by_severity(result), []
+    named, grouped = verdict.group_expected_gaps(verdict.sort_workloads_by_severity(result))
+    calm = [name for name, each in named if not each.gaps]
+    if len(calm) > MAX_TEXT_ROWS:
+        named = [(name, each) for name, each in named if each.gaps]
+        grouped.append(f"{len(calm):,} workloads kept all their replicas ready.")
+    rows = []
     for name, each in named[:_MAX_ROWS]:
         top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
         chart = charts.draw_replica_sparkline(
@@ -164,7 +182,7 @@ def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     return (
         "<figure><h2>Replicas</h2><p>ready against desired</p>"
         f"<table>{_render_table_row('th', (*verdict.HEADINGS, 'over time'))}{''.join(rows)}</table>"
-        f"{_render_paragraphs([*more, *verdict.describe_availability_gaps(named[:_MAX_ROWS])])}</figure>"
+        f"{_render_paragraphs([*more, *grouped, *verdict.describe_availability_gaps(named[:_MAX_ROWS])])}</figure>"
     )
 
 
@@ -213,7 +231,7 @@ def _render_workload_table(results: Sequence[Result]) -> str:
     """Renders a single table in which each workload's rows from all runs are adjacent."""
     heads: tuple[str, ...] = WORKLOAD_HEADINGS
     rows: list[tuple[str, ...]] = []
-    for name in dict.fromkeys([each.name for result in results for each in result.workloads]):
+    for name in dict.fromkeys([each.name for result in results for each in select_eventful_workloads(result)[:_MAX_ROWS]]):
         for result in results:
             cells = [format_workload_table_row(each) for each in result.workloads if each.name == name]
             rows += cells if len(results) == 1 else [(first, result.name, *rest) for first, *rest in cells]

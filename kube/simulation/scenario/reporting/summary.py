@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kube.simulation.scenario.reporting.verdict import find_scarcest_resource
+from kube.simulation.scenario.reporting.verdict import find_scarcest_resource, is_ownerless
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_money,
@@ -12,8 +12,9 @@ from kube.simulation.scenario.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.simulation.scenario.result import OTHER_WORKLOAD_NAME, Result, WorkloadResult
+from kube.simulation.scenario.result import Result, WorkloadResult
 
+MAX_TEXT_ROWS: Final = 20
 WORKLOAD_HEADINGS: Final = (
     *("workload", "pods", "succeeded", "failed", "not ready", "displaced"),
     *("median wait", "95% wait", "longest wait", "still waiting"),
@@ -27,6 +28,20 @@ def format_title(result: Result) -> str:
         lasted = f"{lasted} of {format_duration(result.duration)}, interrupted"
     nodes = pluralize(sum(len(row.names) for row in result.nodes), "node")
     return f"{result.name}: {lasted}, {nodes}, seed {result.seed}"
+
+
+def select_eventful_workloads(result: Result) -> list[WorkloadResult]:
+    """Returns the workloads to whose pods something happened, worst first if there are too many to list. A dump
+    has many others.
+    """
+    found = [
+        each
+        for each in result.workloads
+        if "/" not in each.name or each.created or each.waiting or each.unready or each.disruptions or each.restarts or each.failed or each.succeeded
+    ]
+    if len(found) > MAX_TEXT_ROWS:
+        found.sort(key=lambda each: (-each.waiting, -each.failed, -each.waits.longest, -each.created))
+    return found
 
 
 def format_workload_table_row(each: WorkloadResult) -> tuple[str, ...]:
@@ -59,6 +74,7 @@ def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterat
         max((each.downtime for each in replicas), default=None),
         format_duration,
     )
+    yield KeyFigure("load not served", max((each.unserved for each in result.load), default=None), format_percent)
     yield KeyFigure("pods created", sum(each.created for each in workloads), format_number)
     yield KeyFigure("95% waited at most", result.waits.p95, format_duration)
     yield KeyFigure("longest wait for a node", result.waits.longest, format_duration)
@@ -70,6 +86,8 @@ def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterat
     for name in filter(None, resources):
         yield KeyFigure(f"{name} requested on average", mean(result.requested.get(name, ())), format_percent)
     yield KeyFigure("node-hours", result.node_hours, format_money)
+    yield KeyFigure("cost per hour at the start", result.initial_cost_per_hour, format_money)
+    yield KeyFigure("cost per hour at the end", result.final_cost_per_hour, format_money)
     yield KeyFigure("cost", result.cost, format_money)
 
 
@@ -116,21 +134,27 @@ def _format_difference(first: KeyFigure, other: KeyFigure) -> str:
 
 
 def format_cost_summary(result: Result) -> str:
-    """Returns a sentence such as ``6.00 node-hours cost 2.28.``"""
+    """Returns the node-hours and, if the nodes have prices, their cost in total and per hour."""
     if result.cost is None:
         return f"{format_money(result.node_hours)} node-hours."
     rest = f", not counting {pluralize(result.unpriced, 'node')} without a price" if result.unpriced else ""
-    return f"{format_money(result.node_hours)} node-hours cost {format_money(result.cost)}{rest}."
+    return (
+        f"{format_money(result.node_hours)} node-hours cost {format_money(result.cost)}{rest}. An hour costs "
+        f"{format_money(result.initial_cost_per_hour or 0)} at the start, and {format_money(result.final_cost_per_hour or 0)} at the end."
+    )
 
 
 def describe_non_availability_problems(result: Result) -> Iterator[str]:
     """Yields summary lines for the problems that are not already reported as a workload outage, such as
     warnings, stuck pods and objects that the API server rejected.
     """
-    reported = {each.workload or OTHER_WORKLOAD_NAME for each in result.availability if each.gaps}
+    reported = {each.workload or each.name for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)
     yield from result.warnings
+    unjudged = {each.workload for each in result.ledger if is_ownerless(each)}
     for each in result.workloads:
+        if each.name in unjudged:
+            continue
         if each.unready and each.name not in reported:
             yield (
                 f"{each.name}: {pluralize(each.unready, 'pod')} not ready for up to {format_duration(each.longest_unready)}, "

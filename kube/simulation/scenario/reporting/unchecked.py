@@ -1,0 +1,32 @@
+"""Describes the entries of a ledger that were not checked. Does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from kube.simulation.scenario.ledger import ACCEPTABLE_REASONS, CLUSTER, NOT_ASKED, NOT_TRIED, LedgerEntry
+from kube.simulation.scenario.names import format_name_list
+
+_EXPLANATIONS: Final = {**ACCEPTABLE_REASONS, NOT_TRIED: "the run gave no evidence about them"}
+
+
+def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:
+    """Returns one line for each reason, which names the workloads and nodes that it applies to."""
+    names: dict[str, dict[str, str]] = defaultdict(dict)
+    accepted = {NOT_ASKED}
+    for entry in entries:
+        if entry.outcome == "unchecked":
+            accepted.update(entry.reasons if entry.accepted else ())
+            for reason, detail in entry.reasons.items():
+                names[reason].setdefault(entry.workload or entry.subject, detail)
+    names.pop(NOT_ASKED, None)
+    lines = []
+    for reason, found in names.items():
+        listed = [
+            detail if name == CLUSTER else f"{name} ({detail})" if detail else name for name, detail in found.items()
+        ]
+        state = "Accepted" if reason in accepted else "Not checked"
+        lines.append(f"{state} [{reason}]: {_EXPLANATIONS[reason]}: {format_name_list(listed)}".removesuffix(": "))
+    if remaining := [reason for reason in names if reason not in accepted and reason in ACCEPTABLE_REASONS]:
+        lines.append(f"To get a verdict on the rest, add --accept {','.join(remaining)}")
+    return lines
