@@ -49,7 +49,11 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--min-ready", help="For --survive: the replicas that must stay ready, such as 2 or 50%.  [default: 1]"
 )
-@click.option("--fit", metavar="WORKLOAD|FILE", help="Ask: how many more replicas fit, and what runs out first? A file has the manifest of a workload that is not deployed yet.")
+@click.option(
+    "--fit",
+    metavar="WORKLOAD|FILE",
+    help="Ask: how many more replicas fit, and what runs out first? A file has the manifest of a workload that is not deployed yet.",
+)
 @click.option("--fewest-nodes", is_flag=True, help="Ask: how few of the nodes hold all pods?")
 @click.option(
     "--from", "dump", type=click.Path(path_type=Path), help="The dump or snapshot that a question is about."
@@ -119,7 +123,11 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner, report_contradictions  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cli.simulate.process import (
+        EXTERNAL_SCHEDULER_CONFIG_ERROR,
+        ScenarioCommandRunner,
+        report_contradictions,
+    )  # lazy import: keeps --help fast
     from kube.simulation.scenario.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if kubeconfig is not None and schedulers:
@@ -146,7 +154,9 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
-    runs = ScenarioCommandRunner(seed, kubeconfig, output, accepted, real_time=real_time or kubeconfig is not None)
+    runs = ScenarioCommandRunner(
+        seed, kubeconfig, output, accepted, real_time=real_time or kubeconfig is not None
+    )
     with report_contradictions():
         runs.run(scenarios, schedulers, report)
 

@@ -15,7 +15,6 @@ import click
 import msgspec
 from msgspec.structs import astuple
 
-from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, warn
@@ -23,10 +22,10 @@ from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
+from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.cross_checks import ContradictionError
-from kube.simulation.scenario.ledger import EXIT_STATUS, overall_outcome
-from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
+from kube.simulation.scenario.ledger import EXIT_STATUS, overall_outcome
 from kube.simulation.scenario.measuring.collector import PodStage
 from kube.simulation.scenario.measuring.pod_log import PodTimeline, PodTimelineCsvRow
 from kube.simulation.scenario.other_scheduler import wait_for_scheduler
@@ -43,6 +42,7 @@ from kube.simulation.scenario.reporting.summary import (
     mean,
     select_eventful_workloads,
 )
+from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_time
@@ -60,7 +60,15 @@ EXTERNAL_SCHEDULER_CONFIG_ERROR: Final = (
 class ScenarioCommandRunner:
     """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that path."""
 
-    def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, accepted: Collection[str], *, real_time: bool) -> None:
+    def __init__(
+        self,
+        seed: int | None,
+        kubeconfig: Path | None,
+        output: str,
+        accepted: Collection[str],
+        *,
+        real_time: bool,
+    ) -> None:
         self._accepted = accepted
         self._seed = seed
         self._kubeconfig = kubeconfig
@@ -110,12 +118,26 @@ class ScenarioCommandRunner:
             writer.writerow(("scenario", *PodTimelineCsvRow.__struct_fields__))
         writer.writerows(map(_escape_formula, (result.name, *astuple(row))) for row in log.rows.values())
         failed = [each for each in result.expectations if each.outcome != "holds"]
-        warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed), *describe_unchecked(result.ledger)])
+        warn(
+            [
+                *result.notes,
+                *(f"{each.what} {each.outcome}: {each.detail}" for each in failed),
+                *describe_unchecked(result.ledger),
+            ]
+        )
 
     def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> Result:
         connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
         with TerminalProgressLine(loaded) as line:
-            running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log, accepted=self._accepted)
+            running = ScenarioRun(
+                loaded,
+                self._seed,
+                line,
+                interruptible=True,
+                connect=connect,
+                log=log,
+                accepted=self._accepted,
+            )
             return run(running.run_scenario()) if self._real_time else run_in_virtual_time(running)
 
     def _load_scenario_variants(
@@ -146,7 +168,9 @@ def report_contradictions() -> Iterator[None]:
     try:
         yield
     except ContradictionError as error:
-        failure = CommandError(f"no answer, because a cross-check failed: {error}. This is a bug in kube-actors: please report it.")
+        failure = CommandError(
+            f"no answer, because a cross-check failed: {error}. This is a bug in kube-actors: please report it."
+        )
         failure.exit_code = _INTERNAL_ERROR
         raise failure from None
 
@@ -215,12 +239,16 @@ def format_summary(result: Result) -> str:
         format_title(result),
         verdict.format_headline(result),
         checks and format_table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
-        shown and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown)) + _count_hidden(named),
+        shown
+        and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown))
+        + _count_hidden(named),
         *verdict.describe_availability_gaps(shown),
         "\n".join(grouped),
         "\n".join(verdict.describe_steps(result)),
         "\n".join(describe_unchecked(result.ledger)),
-        workloads and format_table(WORKLOAD_HEADINGS, map(format_workload_table_row, workloads[:MAX_TEXT_ROWS])) + _count_hidden(workloads),
+        workloads
+        and format_table(WORKLOAD_HEADINGS, map(format_workload_table_row, workloads[:MAX_TEXT_ROWS]))
+        + _count_hidden(workloads),
         requested and format_table(("requested", "on average", "at most"), requested),
         *describe_non_availability_problems(result),
         format_cost_summary(result),

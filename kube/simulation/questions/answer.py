@@ -1,24 +1,46 @@
-"""Types shared by the ``kube simulate`` modes ``--survive``, ``--fit`` and ``--fewest-nodes``. Does no I/O."""
+"""The answer to ``--survive``, ``--fit`` or ``--fewest-nodes``. Does no I/O."""
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Iterable
 
 from msgspec import Struct
 
-from kube.simulation.scenario.expectations import Outcome
-from kube.simulation.scenario.result import Result
-
-ScenarioRunner = Callable[[str, Mapping[str, Any]], Result]
-"""A function that simulates a scenario, given its name and the fields of a scenario file. Without a
-``duration`` field, the scenario ends after its last step.
-"""
+from kube.simulation.scenario.ledger import NOT_ASKED, LedgerEntry, Outcome, compute_verdict
+from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 
 
 class SimulationAnswer(Struct, frozen=True, kw_only=True):
     outcome: Outcome
     summary: str
-    headings: tuple[str, ...] = ()
-    rows: tuple[tuple[str, ...], ...] = ()
-    reasons: tuple[str, ...] = ()
-    notes: tuple[str, ...] = ()
+    headings: tuple[str, ...]
+    rows: tuple[tuple[str, ...], ...]
+    reasons: tuple[str, ...]
+    """The findings, followed by what was not checked."""
+    notes: tuple[str, ...]
     """Notes on what the simulation does not model."""
+    ledger: tuple[LedgerEntry, ...]
+
+
+def build_answer(
+    ledger: tuple[LedgerEntry, ...],
+    summary: str,
+    table: tuple[tuple[str, ...], Iterable[tuple[str, ...]]],
+    findings: Iterable[str],
+    notes: Iterable[str],
+) -> SimulationAnswer:
+    """Derives the outcome from the ledger, and qualifies the summary if the ledger does not fully support it.
+    ``table`` is (headings, rows).
+    """
+    outcome = compute_verdict(ledger)
+    if outcome == "unchecked":
+        summary = f"Not all could be checked: {summary[0].lower()}{summary[1:]}"
+    elif outcome == "holds" and any(each.accepted and NOT_ASKED not in each.reasons for each in ledger):
+        summary += " You accepted that some things were not checked."
+    return SimulationAnswer(
+        outcome=outcome,
+        summary=summary,
+        headings=table[0],
+        rows=tuple(table[1]),
+        reasons=(*findings, *describe_unchecked(ledger)),
+        notes=tuple(notes),
+        ledger=ledger,
+    )

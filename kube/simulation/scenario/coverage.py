@@ -94,8 +94,11 @@ class Coverage:
         kept = {pod.metadata.uid for pod, _ in final if is_pod_active(pod)}
         successors = {workload: pod for pod, workload in final if pod.metadata.uid not in known}
         for pod, workload in initial:
-            subject = object_reference(pod)
-            omissions = list(self.find_omissions(pod)) if is_movable(pod) else []
+            subject, is_orphan = (
+                object_reference(pod),
+                is_pod_active(pod) and ABSENT_OWNER in pod.metadata.annotations,
+            )
+            omissions = list(self.find_omissions(pod)) if is_movable(pod) or is_orphan else []
             if is_pod_active(pod) and workload in successors:
                 omissions += _compare_replacement(pod, successors[workload])
             yield InputPod(
@@ -115,12 +118,19 @@ def is_movable(pod: Pod) -> bool:
     return is_pod_active(pod) and not is_mirror_pod(pod) and kind != "DaemonSet"
 
 
+def is_job_pod(pod: Pod) -> bool:
+    owner = controller_of(pod.metadata)
+    return owner is not None and owner.kind == "Job"
+
+
 def _compare_replacement(old: Pod, new: Pod) -> Iterator[Omission]:
     """Yields an omission if the new pod is easier to schedule than the old one."""
     requests = pod_requests(new)
     if less := [name for name, amount in pod_requests(old).items() if requests.get(name, 0) < amount]:
         names = {each.name for each in (*new.spec.init_containers, *new.spec.containers)}
-        lacks = [each.name for each in (*old.spec.init_containers, *old.spec.containers) if each.name not in names]
+        lacks = [
+            each.name for each in (*old.spec.init_containers, *old.spec.containers) if each.name not in names
+        ]
         yield Omission("unlike-replacement", f"no container {lacks[0]}" if lacks else f"less {less[0]}")
     elif is_movable(old) and (
         not old.spec.node_selector.items() <= new.spec.node_selector.items()

@@ -4,7 +4,7 @@ None of this uses the scheduler, so it finds errors in the simulation and in the
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from itertools import accumulate
 
 from kube.api.helpers.pods import is_pod_active
@@ -42,7 +42,9 @@ def count_replicas_in_room(rooms: Sequence[Amounts], pod: Pod) -> int:
     """
     listed = {name for room in rooms for name in room}
     wanted = {name: amount for name, amount in _requests_with_slot(pod).items() if amount and name in listed}
-    return sum(min((room.get(name, 0) // amount for name, amount in wanted.items()), default=0) for room in rooms)
+    return sum(
+        min((room.get(name, 0) // amount for name, amount in wanted.items()), default=0) for room in rooms
+    )
 
 
 def count_needed_nodes(rooms: Sequence[Amounts], pods: Iterable[Pod]) -> tuple[int, str]:
@@ -62,7 +64,15 @@ def count_needed_nodes(rooms: Sequence[Amounts], pods: Iterable[Pod]) -> tuple[i
 
 def check_node_count(claimed: int, needed: int, resource: str) -> None:
     if claimed < needed:
-        raise ContradictionError(f"{claimed} nodes were found to suffice, but the requests for {resource} need {needed}")
+        raise ContradictionError(
+            f"{claimed} nodes were found to suffice, but the requests for {resource} need {needed}"
+        )
+
+
+def check_control_plane_stays(removed: Iterable[str], control_plane: Container[str]) -> None:
+    for name in removed:
+        if name in control_plane:
+            raise ContradictionError(f"{name} was found to be removable, but belongs to the control plane")
 
 
 def check_replica_count(claimed: int, most: int) -> None:

@@ -7,7 +7,16 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kube.simulation.scenario.inputs.definition import ScenarioExpectation
-from kube.simulation.scenario.ledger import BLOCKING_REASONS, CLUSTER, NOT_ASKED, OWNER_REASONS, Ledger, Omission, Outcome, compute_verdict
+from kube.simulation.scenario.ledger import (
+    BLOCKING_REASONS,
+    CLUSTER,
+    NOT_ASKED,
+    OWNER_REASONS,
+    Ledger,
+    Omission,
+    Outcome,
+    compute_verdict,
+)
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.verdict import describe_other_problems
 from kube.simulation.scenario.reporting.words import (
@@ -37,12 +46,17 @@ class _Limit(NamedTuple):
     """Whether meeting the limit depends on lost pods being replaced."""
 
 
-_NO_GAPS: Final = _Limit("no gaps", lambda each: not each.gaps, lambda each: -each.lowest, lambda _: "had a gap")
+_NO_GAPS: Final = _Limit(
+    "no gaps", lambda each: not each.gaps, lambda each: -each.lowest, lambda _: "had a gap"
+)
 """The standard for a scenario that has no expectations."""
 
 
 def judge_scenario(
-    trial: Trial, expectations: Sequence[ScenarioExpectation], names: Sequence[str], accepted: Collection[str] = ()
+    trial: Trial,
+    expectations: Sequence[ScenarioExpectation],
+    names: Sequence[str],
+    accepted: Collection[str] = (),
 ) -> Result:
     """Returns the trial's result with its expectations, ledger and outcome. ``names`` gives the name of each
     expectation's workload, as it appears in the result.
@@ -53,7 +67,9 @@ def judge_scenario(
     if not expectations:
         judge.check_everything()
     ledger = judge.finish().close(accepted)
-    return replace(trial.result, expectations=tuple(judge.checks), ledger=ledger, outcome=compute_verdict(ledger))
+    return replace(
+        trial.result, expectations=tuple(judge.checks), ledger=ledger, outcome=compute_verdict(ledger)
+    )
 
 
 class _ScenarioJudge:
@@ -109,14 +125,16 @@ class _ScenarioJudge:
                 ledger.leave_unchecked(each.subject, *relevant)
             if not is_asked:
                 ledger.leave_unchecked(each.subject, Omission(NOT_ASKED))
-        for name, omissions in trial.added_workloads.items():
-            if name in self._asked:
-                ledger.leave_unchecked(name, *omissions)
+        for workload in self._result.availability:
+            if workload.gaps and workload.name in self._asked:
+                ledger.leave_unchecked(workload.name, *trial.added_workloads.get(workload.name, ()))
         for subject in {f"node/{each.metadata.name}" for each in trial.input_nodes} - self._asked:
             ledger.leave_unchecked(subject, Omission(NOT_ASKED))
         return ledger
 
-    def _record(self, subjects: Sequence[str], found: Outcome | Omission, reason: str = "", detail: str = "") -> None:
+    def _record(
+        self, subjects: Sequence[str], found: Outcome | Omission, reason: str = "", detail: str = ""
+    ) -> None:
         self._asked.update(subjects)
         for subject in subjects:
             self._ledger.open(subject)
@@ -134,10 +152,14 @@ class _ScenarioJudge:
         outcome = "unchecked" if isinstance(found, Omission) else found
         self.checks.append(ExpectationResult(what=what, outcome=outcome, detail=detail))
 
-    def _check_limit(self, limit: _Limit, concerned: Sequence[Availability]) -> tuple[Outcome | Omission, str]:
+    def _check_limit(
+        self, limit: _Limit, concerned: Sequence[Availability]
+    ) -> tuple[Outcome | Omission, str]:
         failing, excused = [], {}
         for each in concerned:
-            found: Outcome | Omission = "holds" if limit.holds(each) else self._find_excuse(limit, each) or "fails"
+            found: Outcome | Omission = (
+                "holds" if limit.holds(each) else self._find_excuse(limit, each) or "fails"
+            )
             self._record(self._pods.get(each.name, [each.name]), found, "expectation", limit.name)
             if isinstance(found, Omission):
                 excused[each.name] = found
@@ -155,9 +177,10 @@ class _ScenarioJudge:
         if omission is None or omission.reason in OWNER_REASONS:
             return omission
         # Replicas that were not replaced after one drain are still missing at the next.
-        is_cumulative = each.desired > 1 and sum(
-            impact.name == each.name for step in self._result.steps for impact in step.impacts
-        ) > 1
+        is_cumulative = (
+            each.desired > 1
+            and sum(impact.name == each.name for step in self._result.steps for impact in step.impacts) > 1
+        )
         return omission if each.ready < each.desired and (limit.needs_replacements or is_cumulative) else None
 
     def _check_cost(self, most: float) -> tuple[Outcome | Omission, str]:
@@ -167,7 +190,9 @@ class _ScenarioJudge:
         detail = f"the cost is {format_money(cost)}"
         if unpriced:
             detail += f", without the {pluralize(unpriced, 'node')} that no group prices"
-        return "fails" if cost > most else Omission("no-price", pluralize(unpriced, "node")) if unpriced else "holds", detail
+        return "fails" if cost > most else Omission(
+            "no-price", pluralize(unpriced, "node")
+        ) if unpriced else "holds", detail
 
     def _check_steps(self) -> tuple[Outcome | Omission, str]:
         steps = self._result.steps

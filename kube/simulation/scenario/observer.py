@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-from kube.actors.cluster.cluster import Cluster
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
@@ -16,6 +15,7 @@ from kube.base.tasks import TaskOwner
 from kube.client.cache.informer import SharedInformer
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.lister import Lister
+from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.measuring.availability import CONTROLLERS, WorkloadAvailabilityStats
 from kube.simulation.scenario.measuring.collector import (
     MIN_UNREADY_SECONDS,
@@ -43,9 +43,10 @@ class ClusterObserver:
         self._tasks = tasks
         self._has_gaps = asyncio.Event()
 
-    async def start(self, on_node: Callable[[float, Node | None, Node | None], None], *, has_autoscalers: bool) -> tuple[Lister[Node], Lister[Pod]]:
-        """Starts the informers, owners before dependents. Returns once all existing objects have been processed.
-        """
+    async def start(
+        self, on_node: Callable[[float, Node | None, Node | None], None], *, has_autoscalers: bool
+    ) -> tuple[Lister[Node], Lister[Pod]]:
+        """Starts the informers, owners before dependents. Returns once all existing objects have been processed."""
         measured = self._measured
         measured.collector.has_begun = False
         nodes: Lister[Node] = await self._start_informer(Node, measured.on_node_change, on_node)

@@ -1,36 +1,19 @@
 """The outcome of a run as plain data, for the summary, the HTML report and JSON output. Does no I/O."""
 
-import re
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, Literal
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
-from kube.api.types.core_v1 import Pod
-from kube.apimachinery.meta.accessor import find_condition
+from kube.api.helpers.pods import is_pod_active
 from kube.simulation.scenario.ledger import LedgerEntry, Outcome
-from kube.simulation.scenario.measuring.load import LoadTracker
 from kube.simulation.scenario.measuring.availability import (
     STARTUP_REASONS,
     AvailabilityGapRecord,
     WorkloadAvailabilityStats,
 )
-from kube.simulation.scenario.measuring.collector import (
-    WORKLOAD_LABEL,
-    NodeRecord,
-    PodStage,
-    WorkloadPodStats,
-    container_start_error,
-    is_unschedulable,
-)
-from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
+from kube.simulation.scenario.measuring.load import LoadTracker
 from kube.simulation.scenario.measuring.periods import (
     DurationHistogram,
-    TimeWeightedGauge,
-    count_started_periods,
 )
 
 

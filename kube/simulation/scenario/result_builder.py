@@ -3,21 +3,14 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, Literal
+from typing import Any, Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
+from kube.api.helpers.pods import POD_SCHEDULED
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
-from kube.simulation.scenario.measuring.availability import (
-    STARTUP_REASONS,
-    AvailabilityGapRecord,
-    WorkloadAvailabilityStats,
-)
 from kube.simulation.scenario.measuring.collector import (
-    WORKLOAD_LABEL,
     NodeRecord,
     PodStage,
     WorkloadPodStats,
@@ -30,7 +23,17 @@ from kube.simulation.scenario.measuring.periods import (
     TimeWeightedGauge,
     count_started_periods,
 )
-from kube.simulation.scenario.result import AutoscalerAtMaximum, Availability, ControlPlaneLoss, Load, NodeRow, Result, WaitTimes, WorkloadResult, round_values
+from kube.simulation.scenario.result import (
+    AutoscalerAtMaximum,
+    Availability,
+    ControlPlaneLoss,
+    Load,
+    NodeRow,
+    Result,
+    WaitTimes,
+    WorkloadResult,
+    round_values,
+)
 
 MAX_HEATMAP_ROWS: Final = 90
 """If there are more nodes than this, adjacent nodes share a row in the heat map."""
@@ -124,7 +127,9 @@ def build_scenario_result(
         final_cost_per_hour=fleet.cost_per_hour,
         load=tuple(Load.from_tracker(name, each, now) for name, each in measured.loads.items()),
         autoscalers_at_maximum=tuple(_iter_autoscalers_at_maximum(measured, now, group_maxima)),
-        control_plane_loss=None if quorum.lost_at is None else ControlPlaneLoss(at=round(quorum.lost_at, 3), nodes=quorum.lost),
+        control_plane_loss=None
+        if quorum.lost_at is None
+        else ControlPlaneLoss(at=round(quorum.lost_at, 3), nodes=quorum.lost),
         **facts,
     )
 
@@ -139,7 +144,8 @@ def _iter_autoscalers_at_maximum(
     for name, size in measured.fleet.groups.items():
         if (most := group_maxima.get(name)) is not None:
             held_periods = sum(
-                round(nodes, 4) >= most and round(pods, 4) >= 1 for nodes, pods in zip(size.period_means(now), waiting, strict=True)
+                round(nodes, 4) >= most and round(pods, 4) >= 1
+                for nodes, pods in zip(size.period_means(now), waiting, strict=True)
             )
             if held_periods:
                 seconds = round(held_periods * measured.collector.length, 3)
@@ -168,8 +174,6 @@ def _rolling_p95_wait(waits: Mapping[int, DurationHistogram], periods: range) ->
         if around.count:
             last = around.quantile(0.95)
         yield last
-
-
 
 
 def _build_workload_result(

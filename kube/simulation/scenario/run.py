@@ -10,8 +10,6 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.cluster.cluster import Cluster
-from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.helpers.pods import is_pod_active
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Node, Pod
@@ -20,6 +18,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
+from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
@@ -27,30 +26,31 @@ from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.scenario.coverage import Coverage, find_dump_omissions
 from kube.simulation.scenario.cross_checks import check_steps
 from kube.simulation.scenario.expectations import judge_scenario
-from kube.simulation.scenario.ledger import parse_accepted_reasons
-from kube.simulation.scenario.measuring.node_kinds import NodeKinds
-from kube.simulation.scenario.reporting.redaction import redact_scenario
-from kube.simulation.scenario.result_builder import build_scenario_result
-from kube.simulation.scenario.trial import Trial
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.inputs.manifests import has_pods
 from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_unsimulated_features
+from kube.simulation.scenario.ledger import parse_accepted_reasons
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
+from kube.simulation.scenario.measuring.node_kinds import NodeKinds
 from kube.simulation.scenario.measuring.periods import PERIODS
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.observer import ClusterObserver
 from kube.simulation.scenario.player import ScenarioExecutor
+from kube.simulation.scenario.reporting.redaction import redact_scenario
 from kube.simulation.scenario.result import Outage, Result
+from kube.simulation.scenario.result_builder import build_scenario_result
 from kube.simulation.scenario.steps import AdminActionRunner
+from kube.simulation.scenario.trial import Trial
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
     VirtualCluster,
     virtual_kubelet_configs,
 )
+from kube.snapshots.snapshot import Snapshot, SnapshotError
 
 EPOCH: Final = 1_767_225_600.0
 """The wall-clock time at which a virtual-time run starts: 2026-01-01 00:00 UTC."""
@@ -96,7 +96,9 @@ def simulate(
     accepted = parse_accepted_reasons(accept)
     require_non_async_function("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
-    return run_in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible, accepted=accepted))
+    return run_in_virtual_time(
+        ScenarioRun(loaded, seed, progress, interruptible=interruptible, accepted=accepted)
+    )
 
 
 def run_in_virtual_time(run: "ScenarioRun") -> Result:
@@ -295,7 +297,7 @@ class ScenarioRun:
         (input_nodes, initial), (nodes, pods), origin = start, end, self.loaded.origin
         final = self._name_workloads(pods)
         samples = {workload: pod for pod, workload in final}
-        added = {each.name for each in result.availability if each.gaps} - {name for _, name in initial}
+        added = {each.name for each in result.availability} - {name for _, name in initial}
         return Trial(
             result=result,
             input_nodes=input_nodes,
@@ -305,7 +307,9 @@ class ScenarioRun:
                 name: tuple(coverage.find_omissions(samples[name], is_from_dump=False))
                 for name in sorted(added & samples.keys())
             },
-            has_drains=any(step.action in ("drain", "upgrade", "interrupt") for step in self.loaded.scenario.steps),
+            has_drains=any(
+                step.action in ("drain", "upgrade", "interrupt") for step in self.loaded.scenario.steps
+            ),
             nodes=nodes,
             pods=pods,
             placed=Counter(workload for pod, workload in final if pod.spec.node_name and is_pod_active(pod)),

@@ -18,7 +18,7 @@ class Trial(Struct, frozen=True, kw_only=True):
     omissions: Sequence[tuple[str, Omission]]
     """(subject, omission) pairs that concern the dump as a whole, or workloads whose pods it lacks."""
     added_workloads: Mapping[str, Sequence[Omission]]
-    """The omissions of the workloads that the scenario adds, for those that lost replicas."""
+    """The omissions of the workloads that the scenario adds."""
     has_drains: bool
     nodes: Sequence[Node]
     """The nodes at the end. ``pods`` are the pods at that time."""

@@ -268,7 +268,9 @@ class AvailabilityTracker:
         elif owner is not None:
             kind, name = owner.kind, owner.name
         else:
-            kind, _, name = pod.metadata.annotations.get(ABSENT_OWNER, f"Pod/{pod.metadata.name}").partition("/")
+            kind, _, name = pod.metadata.annotations.get(ABSENT_OWNER, f"Pod/{pod.metadata.name}").partition(
+                "/"
+            )
         if kind == "Job" and _CRON_JOB_SUFFIX.search(name):
             kind, name = "CronJob", _CRON_JOB_SUFFIX.sub("", name)
         return format_reference(pod.metadata.namespace, kind, name)

@@ -106,7 +106,12 @@ class NodeRecord:
 class StatsCollector:
     """Collects pod and node statistics. ``now`` arguments are seconds since the start of the run."""
 
-    def __init__(self, duration: float, workloads: Iterable[str] = (), name_workload: Callable[[Pod], str] = lambda _: "") -> None:
+    def __init__(
+        self,
+        duration: float,
+        workloads: Iterable[str] = (),
+        name_workload: Callable[[Pod], str] = lambda _: "",
+    ) -> None:
         """``workloads`` determines the order of the workload records. ``name_workload`` is called for pods
         that belong to none of the scenario's workloads.
         """

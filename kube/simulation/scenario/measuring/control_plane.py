@@ -14,7 +14,9 @@ def find_etcd_nodes(nodes: Iterable[Node], pods: Iterable[Pod]) -> set[str]:
     """Returns the nodes that have the role etcd, or a static pod of etcd."""
     static = (pod for pod in pods if is_mirror_pod(pod))
     return {node.metadata.name for node in nodes if "etcd" in get_node_roles(node)} | {
-        pod.spec.node_name for pod in static if "etcd" in map(pod.metadata.labels.get, ("component", "app", "k8s-app"))
+        pod.spec.node_name
+        for pod in static
+        if "etcd" in map(pod.metadata.labels.get, ("component", "app", "k8s-app"))
     }
 
 

@@ -58,7 +58,9 @@ def _compute_pod_capacity(pod: Pod) -> float:
     requests = [to_amounts(each.requests).get("cpu", 0) for each in resources]
     shares = requests if any(requests) else [1] * len(requests)
     limits = (to_amounts(each.limits).get("cpu") or inf for each in resources)
-    return min(limit / NANO * sum(shares) / share for limit, share in zip(limits, shares, strict=True) if share)
+    return min(
+        limit / NANO * sum(shares) / share for limit, share in zip(limits, shares, strict=True) if share
+    )
 
 
 def is_held_at_maximum(autoscaler: HorizontalPodAutoscaler) -> bool:

@@ -84,7 +84,10 @@ class ScenarioMeasurements:
         for each, change in ((old, -1), (new, 1)):
             if each is not None and is_held_at_maximum(each):
                 target = each.spec.scale_target_ref
-                key = format_reference(each.metadata.namespace, target.kind, target.name), each.spec.max_replicas
+                key = (
+                    format_reference(each.metadata.namespace, target.kind, target.name),
+                    each.spec.max_replicas,
+                )
                 if key not in self.at_maximum:
                     self.at_maximum[key] = TimeWeightedGauge(self.collector.length)
                 self.at_maximum[key].add(now, change)

@@ -19,7 +19,11 @@ def redact_scenario(text: str, objects: Sequence[Any]) -> str:
     if not secrets and "Secret" not in text:
         return text
     try:
-        found = {each for document in yaml.compose_all(text, yaml.SafeLoader) for each in _find_values(document, set())}
+        found = {
+            each
+            for document in yaml.compose_all(text, yaml.SafeLoader)
+            for each in _find_values(document, set())
+        }
     except yaml.YAMLError:  # for example, JSON that is indented with tabs
         return "# The scenario is not shown, because it may contain Secrets.\n"
     for node in sorted(found, key=lambda each: -each.start_mark.index):

@@ -60,7 +60,11 @@ _CHARTS: Final = (
     _ChartSpec(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
-        lambda result: dict(sorted(result.wait.items(), key=lambda item: -max(item[1], default=0))[:6]) if len(result.wait) > 6 else result.wait,
+        lambda result: (
+            dict(sorted(result.wait.items(), key=lambda item: -max(item[1], default=0))[:6])
+            if len(result.wait) > 6
+            else result.wait
+        ),
         charts.draw_line_chart,
         format_duration,
     ),
@@ -124,7 +128,9 @@ def _build_load_chart(name: str) -> _ChartSpec:
         found = [each for each in result.load if each.name == name]
         return {"capacity of the ready pods": found[0].capacity, "load": found[0].load} if found else {}
 
-    return _ChartSpec("Load against capacity", f"of {escape(name)}, in CPUs", series, charts.draw_line_chart, format_rate)
+    return _ChartSpec(
+        "Load against capacity", f"of {escape(name)}, in CPUs", series, charts.draw_line_chart, format_rate
+    )
 
 
 def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> Iterator[str]:
@@ -231,7 +237,9 @@ def _render_workload_table(results: Sequence[Result]) -> str:
     """Renders a single table in which each workload's rows from all runs are adjacent."""
     heads: tuple[str, ...] = WORKLOAD_HEADINGS
     rows: list[tuple[str, ...]] = []
-    for name in dict.fromkeys([each.name for result in results for each in select_eventful_workloads(result)[:_MAX_ROWS]]):
+    for name in dict.fromkeys(
+        [each.name for result in results for each in select_eventful_workloads(result)[:_MAX_ROWS]]
+    ):
         for result in results:
             cells = [format_workload_table_row(each) for each in result.workloads if each.name == name]
             rows += cells if len(results) == 1 else [(first, result.name, *rest) for first, *rest in cells]

@@ -37,7 +37,14 @@ def select_eventful_workloads(result: Result) -> list[WorkloadResult]:
     found = [
         each
         for each in result.workloads
-        if "/" not in each.name or each.created or each.waiting or each.unready or each.disruptions or each.restarts or each.failed or each.succeeded
+        if "/" not in each.name
+        or each.created
+        or each.waiting
+        or each.unready
+        or each.disruptions
+        or each.restarts
+        or each.failed
+        or each.succeeded
     ]
     if len(found) > MAX_TEXT_ROWS:
         found.sort(key=lambda each: (-each.waiting, -each.failed, -each.waits.longest, -each.created))
@@ -74,7 +81,9 @@ def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterat
         max((each.downtime for each in replicas), default=None),
         format_duration,
     )
-    yield KeyFigure("load not served", max((each.unserved for each in result.load), default=None), format_percent)
+    yield KeyFigure(
+        "load not served", max((each.unserved for each in result.load), default=None), format_percent
+    )
     yield KeyFigure("pods created", sum(each.created for each in workloads), format_number)
     yield KeyFigure("95% waited at most", result.waits.p95, format_duration)
     yield KeyFigure("longest wait for a node", result.waits.longest, format_duration)

@@ -23,10 +23,13 @@ def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:
     lines = []
     for reason, found in names.items():
         listed = [
-            detail if name == CLUSTER else f"{name} ({detail})" if detail else name for name, detail in found.items()
+            detail if name == CLUSTER else f"{name} ({detail})" if detail else name
+            for name, detail in found.items()
         ]
         state = "Accepted" if reason in accepted else "Not checked"
-        lines.append(f"{state} [{reason}]: {_EXPLANATIONS[reason]}: {format_name_list(listed)}".removesuffix(": "))
+        lines.append(
+            f"{state} [{reason}]: {_EXPLANATIONS[reason]}: {format_name_list(listed)}".removesuffix(": ")
+        )
     if remaining := [reason for reason in names if reason not in accepted and reason in ACCEPTABLE_REASONS]:
         lines.append(f"To get a verdict on the rest, add --accept {','.join(remaining)}")
     return lines

@@ -58,7 +58,11 @@ def describe_problems(result: Result) -> list[str]:
             (outcomes["fails"], "expectation", "failed"),
             (outcomes["unchecked"], "expectation", "could not be checked"),
             (states[4], "workload", "ended without service"),
-            (states[3], "workload", f"had no service for {'up to ' * (longest >= 1)}{format_approximate_duration(longest)}"),
+            (
+                states[3],
+                "workload",
+                f"had no service for {'up to ' * (longest >= 1)}{format_approximate_duration(longest)}",
+            ),
             (states[2], "workload", "ended with too few replicas"),
             (states[1], "workload", "had too few replicas for a while"),
         ),
@@ -87,7 +91,11 @@ def describe_other_problems(result: Result) -> list[str]:
             (sum(each.stuck for each in rows), "pod", "could not run"),
             (sum(each.failed for each in rows), "pod", "failed"),
             (sum(sum(each.disruptions.values()) for each in rows), "pod", "had to leave a node"),
-            (sum(each.unready for each in rows if each.name not in long_running), "pod", "did not stay ready"),
+            (
+                sum(each.unready for each in rows if each.name not in long_running),
+                "pod",
+                "did not stay ready",
+            ),
             (sum(each.restarts for each in rows), "container restart", "happened"),
             (len(result.warnings), "warning", "came from controllers"),
         ),
@@ -141,7 +149,9 @@ def _availability_severity(each: Availability) -> int:
     return 0 if not each.gaps else 1 if each.lowest else 3
 
 
-def group_expected_gaps(named: Sequence[tuple[str, Availability]]) -> tuple[list[tuple[str, Availability]], list[str]]:
+def group_expected_gaps(
+    named: Sequence[tuple[str, Availability]],
+) -> tuple[list[tuple[str, Availability]], list[str]]:
     """Returns the workloads that deserve their own rows, and one line for each kind of gap that follows from a
     workload's design, if many have it.
     """
@@ -165,7 +175,8 @@ def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]
     """Returns (display name, availability) pairs, worst first."""
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
-        _select_judged_workloads(result), key=lambda each: (-_availability_severity(each), each.lowest, -each.recovery)
+        _select_judged_workloads(result),
+        key=lambda each: (-_availability_severity(each), each.lowest, -each.recovery),
     )
     return [
         # Show the name from the scenario, unless several objects share that name.
