@@ -123,15 +123,11 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import (
-        EXTERNAL_SCHEDULER_CONFIG_ERROR,
-        ScenarioCommandRunner,
-        report_contradictions,
-    )  # lazy import: keeps --help fast
+    from kube.cli.simulate import process  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.simulation.scenario.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if kubeconfig is not None and schedulers:
-        raise CommandError(f"--scheduler-config: {EXTERNAL_SCHEDULER_CONFIG_ERROR}")
+        raise CommandError(f"--scheduler-config: {process.EXTERNAL_SCHEDULER_CONFIG_ERROR}")
     try:
         accepted = parse_accepted_reasons(accept)
     except ValueError as error:
@@ -142,7 +138,7 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
         from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # lazy import: keeps --help fast
 
         runner = SimulationQuestionRunner(CapacityQueryFlags(**question), next(iter(schedulers), None), seed)
-        with report_contradictions():
+        with process.report_contradictions():
             runner.print_answer_and_exit(accepted, as_json=output == "json")
     if flags := _explicitly_set_flags(question):
         raise click.UsageError(
@@ -154,10 +150,10 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
-    runs = ScenarioCommandRunner(
+    runs = process.ScenarioCommandRunner(
         seed, kubeconfig, output, accepted, real_time=real_time or kubeconfig is not None
     )
-    with report_contradictions():
+    with process.report_contradictions():
         runs.run(scenarios, schedulers, report)
 
 

@@ -1,8 +1,6 @@
 """The three questions, on small clusters whose answers are known."""
 
 import asyncio
-import json
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -10,19 +8,16 @@ import pytest
 
 from kube import Cluster, Snapshot
 from kube.api.resources import build_builtin_resource_table
-from kube.api.types.core_v1 import Node, Pod
 from kube.client.typed import TypedClient
 from kube.simulation import ClusterScript, LoopClock, NodeGroup, loop
 from kube.simulation.questions import live
 from kube.simulation.questions.answer import SimulationAnswer
 from kube.simulation.questions.fewest_nodes import find_fewest_nodes
 from kube.simulation.questions.headroom import compute_headroom
+from kube.simulation.questions.simulator import Simulator
 from kube.simulation.questions.survival import check_workloads_survive_outages
-from kube.simulation.scenario.inputs.files import load_scenario_from_bytes
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.inputs.values import ReadyThreshold
-from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
 from tests.simulation.scenario.objects import budget, pod_spec, workload
 
 pytestmark = pytest.mark.long
@@ -68,20 +63,11 @@ class Dumped:
                 )[0]
 
         (folder / "dump.json").write_bytes(loop.run(main()))
-        self.origin = SourceCluster.from_snapshot(Snapshot.load(folder / "dump.json"))
-
-    def run(self, name: str, fields: Mapping[str, Any]) -> Result:
-        text = json.dumps({"from": "dump.json", "duration": "2h", **fields}).encode()
-        loaded = load_scenario_from_bytes(text, Path(name), self.origin)
-        return run_in_virtual_time(ScenarioRun(loaded, ends_with_steps="duration" not in fields))
+        origin = SourceCluster.from_snapshot(Snapshot.load(folder / "dump.json"))
+        self.simulator = Simulator(origin=origin, dump=folder / "dump.json", folder=folder, denied=())
 
     def survival(self, needed: str = "1") -> SimulationAnswer:
-        return check_workloads_survive_outages(
-            self.origin.objects_of_kind(Node),
-            self.origin.objects_of_kind(Pod),
-            self.run,
-            ReadyThreshold(needed),
-        )
+        return check_workloads_survive_outages(self.simulator, ReadyThreshold(needed))
 
 
 def test_replicas_in_two_zones_survive_but_not_with_all_of_them(tmp_path: Path) -> None:
@@ -120,7 +106,7 @@ def test_single_replicas_bare_pods_and_strict_budgets_do_not_survive(tmp_path: P
 
 @pytest.mark.parametrize(
     ("objects", "zones", "reason"),
-    [([], (), "belong to no zone"), ([workload("huge", cpu="9")], ("a", "b"), "even now: deployment/huge")],
+    [([], (), "[no-zone]"), ([workload("huge", cpu="9")], ("a", "b"), "from the start: deployment/huge")],
 )
 def test_what_could_not_be_tried_is_no_yes(
     objects: list[Any], zones: tuple[str, ...], reason: str, tmp_path: Path
@@ -148,7 +134,7 @@ def test_what_could_not_be_tried_is_no_yes(
 )
 def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str], tmp_path: Path) -> None:
     dump = Dumped(tmp_path, *objects)
-    answer = compute_headroom(dump.origin, dump.run, "deploy/web", {})
+    answer = compute_headroom(dump.simulator, "deploy/web")
     assert (answer.outcome, answer.rows[0][2:]) == (outcome, row)
 
 
@@ -164,5 +150,5 @@ def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str
 )
 def test_how_few_nodes_suffice(objects: list[Any], outcome: str, needed: str, tmp_path: Path) -> None:
     dump = Dumped(tmp_path, *objects)
-    answer = find_fewest_nodes(dump.origin.objects_of_kind(Node), dump.origin.objects_of_kind(Pod), dump.run)
+    answer = find_fewest_nodes(dump.simulator)
     assert (answer.outcome, answer.rows[0][1:]) == (outcome, ("4", needed))

@@ -6,16 +6,16 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.scenario.expectations import check_expectations, overall_outcome
-from kube.simulation.scenario.inputs.definition import ScenarioExpectation
-from kube.simulation.scenario.inputs.values import ReadyThreshold
+from kube.simulation.scenario.inputs.files import load_scenario
+from kube.simulation.scenario.ledger import overall_outcome
 from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.reporting.summary import (
     build_comparison_table,
     describe_non_availability_problems,
 )
 from kube.simulation.scenario.result import Result
-from tests.simulation.scenario.objects import of, play, pod_spec, workload
+from kube.simulation.scenario.run import ScenarioRun, run_trial_in_virtual_time
+from tests.simulation.scenario.objects import of, play, pod_spec, workload, write
 
 IN_B = {
     "nodeAffinity": {
@@ -96,10 +96,13 @@ def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
     ]
 
 
-def test_an_interrupted_run_proves_nothing(lost_zone: Result) -> None:
-    expectations = [ScenarioExpectation(min_ready=ReadyThreshold("50%"))] * 2
-    found = check_expectations(expectations, ("deployment/pair", ""), replace(lost_zone, duration=3600))
-    assert [each.outcome for each in found] == ["unchecked", "fails"]
+def test_an_interrupted_run_proves_nothing(tmp_path: Path) -> None:
+    expect = [{"minReady": "50%"}, {"minReady": "100%"}]
+    run = ScenarioRun(load_scenario(write(tmp_path, workload("web", 3, cpu="3"), expect=expect)))
+    trial = run_trial_in_virtual_time(run)
+    assert [each.outcome for each in run.judge(trial).expectations] == ["holds", "fails"]
+    interrupted = replace(trial, result=replace(trial.result, duration=3600))
+    assert [each.outcome for each in run.judge(interrupted).expectations] == ["unchecked", "fails"]
 
 
 def test_a_comparison_has_the_differences(lost_zone: Result) -> None:

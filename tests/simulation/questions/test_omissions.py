@@ -1,0 +1,157 @@
+"""What a dump or the model lacks gives neither a yes nor a no, and the answers lead with what matters."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kube.simulation.questions.answer import SimulationAnswer
+from kube.simulation.questions.fewest_nodes import find_fewest_nodes
+from kube.simulation.questions.headroom import compute_headroom
+from kube.simulation.questions.survival import check_workloads_survive_outages
+from kube.simulation.scenario.inputs.values import ReadyThreshold
+from tests.simulation.questions.dumps import (
+    CONTROL_PLANE,
+    Tree,
+    budget,
+    container,
+    deployment,
+    job,
+    mounting,
+    node,
+    owned_by,
+    pod,
+    simulator,
+)
+from tests.simulation.questions.test_properties import ask
+from tests.simulation.scenario.objects import pod_spec, workload
+
+pytestmark = pytest.mark.long
+
+NODES = [node("a1", "a"), node("b1", "b"), node("b2", "b")]
+HEALTHY = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
+OPERATED = pod(
+    "db-0", "a1", {"containers": [container("db", 500)]}, owned_by("Database", "db", "example.com/v1")
+)
+
+
+def survive(folder: Path, objects: list[Tree], *accepted: str) -> SimulationAnswer:
+    return check_workloads_survive_outages(simulator(folder, objects, accepted=accepted), ReadyThreshold("1"))
+
+
+def reasons(answer: SimulationAnswer) -> set[str]:
+    return {reason for each in answer.ledger if not each.accepted for reason in each.reasons}
+
+
+@pytest.mark.parametrize(
+    ("objects", "reason"),
+    [
+        ([*HEALTHY, OPERATED], "absent-owner"),
+        ([*HEALTHY, *deployment("files", ["a1", "b1"], **mounting("absent")), budget("files")], "volume"),
+        ([*HEALTHY, *deployment("any", ["a1", "b1"], 0), budget("any")], "no-requests"),
+        ([*HEALTHY, *deployment("gang", ["a1", "b1"], schedulerName="volcano"), budget("gang")], "scheduler"),
+        ([*HEALTHY, *job("once", "a1", 500, backoffLimit=0)], "job"),
+        ([*HEALTHY, *deployment("api", ["a1", "b1", "b2"])[:-1], budget("api")], "missing-pods"),
+        (HEALTHY[:-1], "no-budgets"),
+    ],
+    ids=lambda each: each if isinstance(each, str) else "",
+)
+def test_an_omission_is_named_and_can_be_accepted(objects: list[Tree], reason: str, tmp_path: Path) -> None:
+    answer = survive(tmp_path, objects)
+    assert (answer.outcome, reasons(answer)) == ("unchecked", {reason})
+    assert answer.summary.startswith("Not all could be checked")
+    accepted = survive(tmp_path, objects, reason)
+    assert accepted.outcome == "holds"
+    assert accepted.summary.endswith("You accepted that some things were not checked.")
+
+
+def test_an_omission_does_not_hide_a_failure_that_it_cannot_have_caused(tmp_path: Path) -> None:
+    answer = survive(tmp_path, [*HEALTHY, *deployment("files", ["b1", "b2"], **mounting("absent"))], "volume")
+    assert answer.outcome == "fails"
+    assert answer.rows[0][:3] == ("deployment/files", "loss of zone b", "0/2")
+
+
+def test_a_dump_of_one_namespace_of_real_nodes_says_so(tmp_path: Path) -> None:
+    real = [
+        {**each, "status": {**each["status"], "nodeInfo": {"containerRuntimeVersion": "containerd://2"}}}
+        for each in NODES
+    ]
+    answer = find_fewest_nodes(simulator(tmp_path, [*real, *HEALTHY[len(NODES) :]]))
+    assert (answer.outcome, reasons(answer)) == ("unchecked", {"namespaces"})
+
+
+@pytest.mark.parametrize(("zones", "outcome"), [("aab", "fails"), ("abc", "holds")])
+def test_the_control_plane_needs_its_majority(zones: str, outcome: str, tmp_path: Path) -> None:
+    servers = [
+        node(f"server-{number}", zone, CONTROL_PLANE, taints=[{"key": "x", "effect": "NoSchedule"}])
+        for number, zone in enumerate(zones)
+    ]
+    answer = survive(tmp_path, [*servers, *HEALTHY])
+    assert answer.outcome == outcome
+    assert [row[:2] for row in answer.rows] == [("control plane", "loss of zone a")] * (outcome == "fails")
+
+
+def test_many_single_replicas_get_one_line_and_the_real_finding_a_row(tmp_path: Path) -> None:
+    singles = [each for number in range(12) for each in deployment(f"single-{number}", ["a1"], 100)]
+    answer = survive(tmp_path, [*HEALTHY, *singles, *deployment("pair", ["b1", "b2"]), budget("pair")])
+    assert [row[:2] for row in answer.rows] == [("deployment/pair", "loss of zone b")]
+    assert sum("12 workloads have a single replica" in each for each in answer.reasons) == 1
+
+
+def test_the_fewest_nodes_keep_the_control_plane_and_similar_nodes_are_one_kind(tmp_path: Path) -> None:
+    servers = [
+        node(f"server-{number}", "a", CONTROL_PLANE, f"{16 * 2**20 - 8 * number}Ki") for number in range(3)
+    ]
+    answer = find_fewest_nodes(simulator(tmp_path, [*servers, *HEALTHY]))
+    assert (answer.outcome, answer.rows) == ("holds", (("4 cpu, 16Gi", "6", "3"),))
+    assert "server" not in next(each for each in answer.reasons if each.startswith("Can be removed"))
+
+
+def test_running_jobs_keep_their_nodes(tmp_path: Path) -> None:
+    jobs = [each for on in ("a1", "b1", "b2") for each in job(f"on-{on}", on, 3000)]
+    assert find_fewest_nodes(simulator(tmp_path, [*HEALTHY, *jobs])).summary == "3 of 3 nodes hold all pods."
+
+
+@pytest.mark.parametrize(
+    ("manifest", "outcome", "summary"),
+    [
+        (workload("new", 2, cpu="2"), "holds", "4 replicas of deployment/new fit."),
+        (workload("new", 5, cpu="2"), "fails", "4 replicas of deployment/new fit, but"),
+        (workload("new", 2, "StatefulSet", cpu="5"), "fails", "0 replicas of statefulset/new fit, but"),
+        (workload("new", cpu="0"), "unchecked", "Not all could be checked: 328 replicas"),
+        (
+            workload("new", priorityClassName="absent"),
+            "unchecked",
+            "Not all could be checked: at least 0 replicas",
+        ),
+        (
+            {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "metadata": {"name": "new", "namespace": "lab"},
+                "spec": pod_spec("3", serviceAccountName="own", restartPolicy="Never"),
+            },
+            "holds",
+            "3 replicas of lab/deployment/new fit.",
+        ),
+    ],
+    ids=["fits", "too many", "too large", "no requests", "absent class", "pod in a new namespace"],
+)
+def test_a_workload_that_is_not_deployed_yet(
+    manifest: Tree, outcome: str, summary: str, tmp_path: Path
+) -> None:
+    (path := tmp_path / "new.json").write_text(json.dumps(manifest))
+    answer = compute_headroom(simulator(tmp_path, HEALTHY), path)
+    assert (answer.outcome, answer.summary[: len(summary)]) == (outcome, summary)
+
+
+def test_a_new_workload_may_get_the_sidecars_of_its_namespace(tmp_path: Path) -> None:
+    (path := tmp_path / "new.json").write_text(json.dumps(workload("new")))
+    answer = compute_headroom(simulator(tmp_path, [*NODES, *deployment("web", ["a1"], sidecar=100)]), path)
+    assert (answer.outcome, reasons(answer)) == ("unchecked", {"unlike-replacement"})
+
+
+def test_fit_runs_one_replica_however_many_fit(tmp_path: Path) -> None:
+    nodes = [node(f"n{number}", "a") for number in range(85)]
+    answer, (trial,) = ask("fit", [*nodes, *deployment("web", ["n0"], 10)], tmp_path)
+    assert (answer.rows[0][2:], len(trial.pods)) == ((f"{85 * 110 - 1:,}", "pods"), 2)

@@ -1,0 +1,116 @@
+"""A scenario's outcome, headline and report come from its ledger."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube.cli.simulate.process import format_summary
+from kube.simulation.scenario.reporting.report import render_html_report
+from kube.simulation.scenario.reporting.verdict import format_headline
+from kube.simulation.scenario.result import Result
+from kube.simulation.scenario.run import simulate
+from tests.simulation.questions import dumps
+from tests.simulation.questions.dumps import Tree, deployment, node
+from tests.simulation.questions.test_omissions import HEALTHY, NODES, OPERATED
+from tests.simulation.scenario.objects import play, workload, write
+
+pytestmark = pytest.mark.long
+
+DRAIN = [{"at": "10s", "drain": "a1"}]
+
+
+def play_dump(folder: Path, objects: list[Tree], accept: str = "", **fields: Any) -> Result:
+    return simulate(write(folder, origin=dumps.write_dump(folder, objects), **fields), accept=accept)
+
+
+def test_a_run_whose_expectations_hold_is_not_red(tmp_path: Path) -> None:
+    result = play_dump(tmp_path, HEALTHY, steps=DRAIN, expect=[{"minReady": 1}])
+    assert format_headline(result).startswith("The expectations hold. 1 workload had too few replicas")
+    page = render_html_report([result])
+    assert '"verdict holds"' in page
+    assert [each.name for each in result.workloads] == ["deployment/web"]
+    assert "(other)" not in page
+
+
+def test_pods_without_their_owner_matter_once_they_are_displaced(tmp_path: Path) -> None:
+    objects, expect = [*HEALTHY, OPERATED], [{"maxRecovery": "1m"}]
+    assert (
+        play_dump(tmp_path, objects, steps=[{"at": "10s", "drain": "b1"}], expect=expect).outcome == "holds"
+    )
+    result = play_dump(tmp_path, objects, steps=DRAIN, expect=expect)
+    assert (result.outcome, result.expectations[0].outcome) == ("unchecked", "unchecked")
+    assert "without service" not in format_headline(result)
+    assert (
+        "Not checked [absent-owner]: the dump lacks the owners of their pods: database/db"
+        in format_summary(result)
+    )
+    assert '"verdict unchecked"' in render_html_report([result])
+    assert play_dump(tmp_path, objects, "absent-owner", steps=DRAIN, expect=expect).outcome == "holds"
+
+
+def test_the_loss_of_the_control_plane_fails_although_the_expectations_hold(tmp_path: Path) -> None:
+    servers = [node(f"server-{number}", zone, dumps.CONTROL_PLANE) for number, zone in enumerate("aab")]
+    result = play_dump(
+        tmp_path, [*servers, *HEALTHY], failures=[{"zone": "a", "at": "1m"}], expect=[{"minReady": 1}]
+    )
+    assert (result.outcome, result.expectations[0].outcome) == ("fails", "holds")
+    assert format_headline(result).startswith("The control plane lost its majority at 60s")
+
+
+def test_a_blocked_removal_fails_steps_complete(tmp_path: Path) -> None:
+    objects = [*NODES, *deployment("web", ["a1"]), dumps.budget("web", 0)]
+    steps = [{"at": "10s", "drain": "a1", "each": "remove", "timeout": "30s"}]
+    (check,) = play_dump(tmp_path, objects, steps=steps, expect=[{"stepsComplete": True}]).expectations
+    assert (check.outcome, check.detail) == ("fails", "not completed: remove a1")
+
+
+def test_unserved_load_and_an_autoscaler_at_its_maximum_are_in_the_verdict_and_a_chart(
+    tmp_path: Path,
+) -> None:
+    limited = {"name": "main", "image": "web", "resources": {"limits": {"cpu": "500m"}}}
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    autoscaler = {
+        "apiVersion": "autoscaling/v2",
+        "kind": "HorizontalPodAutoscaler",
+        "metadata": {"name": "web"},
+        "spec": {"scaleTargetRef": target, "minReplicas": 4, "maxReplicas": 4},
+    }
+    result = play(
+        tmp_path,
+        workload("web", 4, containers=[limited]),
+        autoscaler,
+        load=[{"workload": "deployment/web", "cpu": 20}],
+    )
+    assert format_headline(result).startswith(
+        "90 % of the load of deployment/web was not served, the autoscaler of deployment/web was held at its maximum of 4 for"
+    )
+    assert (result.outcome, result.load[0].load[-1], result.load[0].capacity[-1]) == ("fails", 20, 2)
+    assert "Load against capacity" in render_html_report([result])
+
+
+@pytest.mark.parametrize(("cpus", "unserved"), [(8, 0), (16, 0.5)])
+def test_pods_without_limits_serve_what_their_nodes_have(cpus: int, unserved: float, tmp_path: Path) -> None:
+    result = play(tmp_path, workload("web", 4), load=[{"workload": "deployment/web", "cpu": cpus}])
+    assert result.load[0].unserved == pytest.approx(unserved, abs=0.001)
+
+
+def test_a_full_node_group_is_named_while_pods_wait(tmp_path: Path) -> None:
+    nodes = [{"name": "pool", "count": 1, "min": 1, "max": 2, "capacity": {"cpu": 4}, "price": 0.5}]
+    result = play(tmp_path, workload("web", 3, cpu="3"), nodes=nodes, duration="10m")
+    assert "the autoscaler of node group pool was held at its maximum of 2" in format_headline(result)
+    assert "An hour costs 0.50 at the start, and 1.00 at the end." in format_summary(result)
+
+
+def test_a_cost_limit_is_not_checked_while_nodes_have_no_price(tmp_path: Path) -> None:
+    nodes = [{"name": "known", "price": 1}, {"name": "unknown"}]
+    assert play(tmp_path, workload("web"), nodes=nodes, expect=[{"maxCost": 5}]).outcome == "unchecked"
+    assert play(tmp_path, workload("web"), nodes=nodes, expect=[{"maxCost": 0}]).outcome == "fails"
+
+
+def test_many_single_replicas_get_one_line(tmp_path: Path) -> None:
+    singles = [each for number in range(12) for each in deployment(f"single-{number}", ["a1"], 100)]
+    text = format_summary(play_dump(tmp_path, [*HEALTHY, *singles], steps=DRAIN))
+    assert "12 workloads with a single replica were down until it was replaced" in text
+    assert "deployment/web: 1 of 2 ready" in text
+    assert "without service for" not in text
