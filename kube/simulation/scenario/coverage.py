@@ -20,7 +20,7 @@ from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import CLUSTER, Omission
 from kube.simulation.scenario.measuring.availability import CONTROLLERS, is_long_running_workload
 from kube.simulation.scenario.names import format_name_list, object_reference
-from kube.snapshots.marks import ABSENT_OWNER, STAND_IN
+from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
 
 _RUNNING_CONTROLLERS: Final = frozenset(("Job", *(kind.__name__ for kind in CONTROLLERS)))
 
@@ -44,7 +44,9 @@ class Coverage:
     def __init__(self, objects: Sequence[Any], schedulers: Collection[str] | None) -> None:
         """``schedulers`` names the running schedulers, or is None if they are unknown."""
         self._schedulers = schedulers
-        self._has_devices = any(obj.kind == "ResourceSlice" for obj in objects)
+        self._has_devices = any(obj.kind == "ResourceSlice" for obj in objects) and not any(
+            obj.kind.startswith("ResourceClaim") and STAND_IN in obj.metadata.annotations for obj in objects
+        )
         self._storage = {
             (type(obj), obj.metadata.namespace, obj.metadata.name): obj
             for obj in objects
@@ -113,9 +115,7 @@ class Coverage:
 
 def is_movable(pod: Pod) -> bool:
     """Returns whether the pod needs another node if its own goes away. DaemonSet and static pods don't."""
-    owner = controller_of(pod.metadata)
-    kind = owner.kind if owner else pod.metadata.annotations.get(ABSENT_OWNER, "").partition("/")[0]
-    return is_pod_active(pod) and not is_mirror_pod(pod) and kind != "DaemonSet"
+    return is_pod_active(pod) and not is_mirror_pod(pod) and get_original_controller_kind(pod) != "DaemonSet"
 
 
 def is_job_pod(pod: Pod) -> bool:
@@ -152,6 +152,9 @@ def find_dump_omissions(
         yield CLUSTER, Omission("unread", format_name_list(origin.unread))
     if not origin.objects_of_kind(PodDisruptionBudget):
         yield CLUSTER, Omission("no-budgets", "if the cluster has some, add pdb to kubectl get")
+    for node in origin.objects_of_kind(Node):
+        if STAND_IN in node.metadata.annotations:
+            yield object_reference(node), Omission("missing-nodes")
     if not initial:
         yield CLUSTER, Omission("missing-pods", "it has no pods")
     present = Counter(workload for _, workload in initial)

@@ -29,6 +29,7 @@ ACCEPTABLE_REASONS: Final = {
     "not-ready": "they have too few ready replicas from the start",
     "job": "these Jobs ended during the simulation",
     "missing-pods": "the dump lacks some of their pods",
+    "missing-nodes": "the dump lacks these nodes",
     "namespaces": "other namespaces may be missing",
     "no-budgets": "the dump has no PodDisruptionBudgets",
     "unread": "some objects could not be read",

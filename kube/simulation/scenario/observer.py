@@ -44,7 +44,11 @@ class ClusterObserver:
         self._has_gaps = asyncio.Event()
 
     async def start(
-        self, on_node: Callable[[float, Node | None, Node | None], None], *, has_autoscalers: bool
+        self,
+        on_node: Callable[[float, Node | None, Node | None], None],
+        on_pod: Callable[[float, Pod | None, Pod | None], None],
+        *,
+        has_autoscalers: bool,
     ) -> tuple[Lister[Node], Lister[Pod]]:
         """Starts the informers, owners before dependents. Returns once all existing objects have been processed."""
         measured = self._measured
@@ -55,7 +59,7 @@ class ClusterObserver:
         if has_autoscalers:
             await self._start_informer(HorizontalPodAutoscaler, measured.on_autoscaler_change)
         await self._start_informer(Event, measured.on_event_change)
-        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change)
+        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change, on_pod)
         measured.begin(self._cluster.system.clock.now(), nodes.list(), pods.list())
         self._tasks.start(self._diagnose_availability_gaps(), name="causes")
         return nodes, pods

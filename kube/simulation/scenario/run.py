@@ -47,6 +47,7 @@ from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.trial import Trial
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
+    ScenarioCluster,
     VirtualCluster,
     virtual_kubelet_configs,
 )
@@ -197,7 +198,7 @@ class ScenarioRun:
         except SnapshotError as error:
             raise self.loaded.build_field_error(("from",), str(error)) from None
 
-    def _create_cluster(self, *, is_virtual: bool) -> Cluster:
+    def _create_cluster(self, *, is_virtual: bool) -> ScenarioCluster:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
@@ -205,7 +206,8 @@ class ScenarioRun:
             # off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
-        return (VirtualCluster if is_virtual else Cluster)(
+        return (VirtualCluster if is_virtual else ScenarioCluster)(
+            loaded,
             snapshot=snapshot,
             nodes=tuple(virtual_kubelet_configs(loaded)) if is_virtual else loaded.initial_kubelet_configs(),
             node_groups=scenario.nodes,
@@ -220,7 +222,7 @@ class ScenarioRun:
             scheduler_config=loaded.scheduler,
         )
 
-    async def _execute_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Trial:
+    async def _execute_scenario(self, cluster: ScenarioCluster, tasks: TaskOwner, clock: str) -> Trial:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
         player = ScenarioExecutor(
             cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
@@ -229,7 +231,9 @@ class ScenarioRun:
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
         objects = loaded.all_objects()
         has_autoscalers = any(isinstance(obj, HorizontalPodAutoscaler) for obj in objects)
-        nodes, pods = await observer.start(player.on_node_change, has_autoscalers=has_autoscalers)
+        nodes, pods = await observer.start(
+            player.on_node_change, player.on_pod_change, has_autoscalers=has_autoscalers
+        )
         input_nodes = nodes.list()
         input_pods = self._name_workloads(loaded.origin.objects_of_kind(Pod) if loaded.origin else ())
         steps = AdminActionRunner(

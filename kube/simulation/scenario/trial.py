@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Node, Pod
-from kube.simulation.scenario.coverage import InputPod
+from kube.simulation.scenario.coverage import InputPod, is_movable
 from kube.simulation.scenario.ledger import BLOCKING_REASONS, OWNER_REASONS, Ledger, Omission
 from kube.simulation.scenario.result import Result, StepResult
 
@@ -54,5 +54,9 @@ class Trial(Struct, frozen=True, kw_only=True):
         blocking = self.omissions_by_workload(BLOCKING_REASONS)
         if suspects := {step.blocker, *(each.name for each in step.impacts if not each.recovered)} - {""}:
             return blocking[min(suspects)] if suspects <= blocking.keys() else None
-        on_node = (each for each in self.input_pods if step.node and each.pod.spec.node_name == step.node)
+        on_node = (
+            each
+            for each in self.input_pods
+            if step.node and each.pod.spec.node_name == step.node and is_movable(each.pod)
+        )
         return next((one for each in on_node for one in each.omissions if one.reason in OWNER_REASONS), None)

@@ -145,8 +145,7 @@ def check_yes(question: str, cluster: Generated, answer: SimulationAnswer, trial
 def test_a_yes_is_true_and_a_no_never_becomes_one(question: str, tmp_path: Path) -> None:
     outcomes = Counter[str]()
     for seed in SEEDS:
-        print("seed", seed)
-        cluster = Generated(seed)
+        cluster = Generated(seed)  # pytest --showlocals shows the seed of a failure
         answer, trials = ask(question, cluster.objects, tmp_path)
         outcomes[answer.outcome] += 1
         inputs = {

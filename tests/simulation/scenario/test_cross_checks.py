@@ -52,7 +52,7 @@ def test_more_replicas_than_the_room_allows_are_an_error_with_a_status_of_its_ow
 
     asking = simulator(tmp_path, [node("a1", "a"), node("b1", "b"), *deployment("web", ["a1"])], HidesRoom)
     with (
-        pytest.raises(CommandError, match="15 replicas were found to fit.*This is a bug") as caught,
+        pytest.raises(CommandError, match=r"15 replicas were found to fit.*This is a bug") as caught,
         report_contradictions(),
     ):
         compute_headroom(asking, "deployment/web")
