@@ -16,7 +16,7 @@ from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.autoscaler import scale_up
 from kube.autoscaler.actuator import DELETION_CANDIDATE, NodeDeletionActuator
 from kube.autoscaler.provider import CloudProvider
-from kube.autoscaler.scale_down import ScaleDownPlanner, pods_to_move
+from kube.autoscaler.scale_down import ScaleDownPlanner, is_long_terminating, pods_to_move
 from kube.autoscaler.snapshot import Snapshot
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL
@@ -125,7 +125,9 @@ class ClusterAutoscaler:
         return Result(SCAN_INTERVAL if self._is_scanning else None)
 
     async def _run_autoscaling_pass(self) -> bool:
-        """Scales the node groups up and down once. Returns whether pods are waiting for a node."""
+        """Scales the node groups up and down once. Returns whether time alone may change the outcome, because
+        pods are waiting for a node or are about to count as long terminating.
+        """
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
             if self._environment.monotonic() - each.since > MAX_NODE_PROVISION_SECONDS:
@@ -145,7 +147,10 @@ class ClusterAutoscaler:
             if not await self._scale_up(members, await scale_up.filter_out_schedulable(snapshot, pods)):
                 self._restore_minimum_group_sizes(members)
             await self._scale_down(members, starting)
-        return bool(pods)
+        now = self._environment.now()
+        return bool(pods) or any(
+            pod.metadata.deletion_timestamp and not is_long_terminating(pod, now) for pod in snapshot.pods()
+        )
 
     def _nodes_by_group(self, starting: Mapping[str, Node]) -> Members:
         members: dict[str, list[Node]] = {group.name: [] for group in self._groups}

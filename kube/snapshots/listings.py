@@ -31,7 +31,9 @@ KINDS_THAT_PLACE_PODS: Final = frozenset(
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
 """Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
 _CLOSING_LINE: Final = re.compile(r"^Cluster info dumped to .*", re.MULTILINE)
-_REDACTED_VALUE: Final = re.compile(r"^( *(?:- )*(?:[\w./-]+: )?)(\*\*\*HIDDEN\*\*\*[^'\n]*?)(?=: |:?$)", re.MULTILINE)
+_REDACTED_VALUE: Final = re.compile(
+    r"^( *(?:- )*(?:[\w./-]+: )?)(\*\*\*HIDDEN\*\*\*[^'\n]*?)(?=: |:?$)", re.MULTILINE
+)
 """Matches a key or value that Troubleshoot has masked without quotes, which YAML would read as an alias."""
 _SIGN_OF_PODS: Final = re.compile(
     rb'^ *(?:- )?"?(?:nodeName|NodeName|containers|allocatable|Allocatable)"?:|kind"?: *"?(?:%s)(?:List)?\b'
@@ -66,11 +68,13 @@ class ListingReader:
         """
         try:
             text = _CLOSING_LINE.sub("", texts.decode_and_normalize_text(data))
-            if "***HIDDEN***" in text:
-                text = _REDACTED_VALUE.sub(r"\1'\2'", text)
+            is_masked = "***HIDDEN***" in text
+            text = _REDACTED_VALUE.sub(r"\1'\2'", text) if is_masked else text
             # Insert the missing separators, and keep the line numbers.
             text = _END_OF_LIST.sub(lambda end: "kind: List" + "\n" * end[1].count("\n") + "---\n", text)
-            for document in parse_manifest_documents(text):
+            for document in parse_manifest_documents(
+                text, [] if is_masked else None
+            ):  # masked keys may repeat
                 self.objects += self._iter_objects(serializer.decode_json_tree(document.json).object, label)
         except (ValueError, serializer.DecodeError) as error:
             if label == name or _SIGN_OF_PODS.search(data):

@@ -7,12 +7,14 @@ import pytest
 
 from kube import Cluster
 from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
-from kube.api.helpers.pods import is_pod_ready
-from kube.api.types.core_v1 import Event, Node, Pod
+from kube.api.helpers.pods import AUTOSCALER_DAEMONSET_POD, is_pod_ready
+from kube.api.types.core_v1 import EmptyDirVolumeSource, Event, Node, Pod, PodSpec, Volume
 from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
+from kube.apimachinery.time import Time
 from kube.autoscaler.actuator import DELETION_CANDIDATE, UNREMOVABLE
 from kube.autoscaler.controller import ClusterAutoscaler
-from kube.autoscaler.scale_down import SAFE_TO_EVICT, SCALE_DOWN_DISABLED
+from kube.autoscaler.scale_down import SAFE_TO_EVICT, SCALE_DOWN_DISABLED, find_eviction_blocker
 from kube.simulation import LoopClock, NodeGroup, run
 
 SMALL = {"cpu": 4, "memory": "16Gi"}
@@ -277,10 +279,67 @@ def test_a_group_adopts_the_nodes_of_a_snapshot():
             snapshot=snapshot, node_groups=[group], simulation={"autoscaler": QUICK}, clock=clock
         ) as whole:
             assert await sizes_after(whole, 120) == {"old": 1}
-            await whole.client.apply(workload(2, 20, nodeSelector={"pool": "x"}))
+            await whole.client.apply(workload(3, 4, nodeSelector={"pool": "x"}))
             assert await sizes_after(whole, 40) == {"old": 1, "x": 2}
 
     run(main())
+
+
+def test_an_adopted_group_grows_by_nodes_of_its_own_size():
+    async def main():
+        async with cluster({"name": "old", "max": None, "labels": {"pool": "x"}}) as original:
+            snapshot = await original.snapshot()
+        group = NodeGroup(name="x", count=0, max=9, adopt={"pool": "x"})
+        async with Cluster(snapshot=snapshot, node_groups=[group], clock=LoopClock(snapshot.time)) as whole:
+            await whole.client.apply(workload(3, 4))
+            assert [node.status.capacity["cpu"] for node in await nodes_after(whole, 40)] == ["4"] * 3
+
+    run(main())
+
+
+@pytest.mark.long
+def test_a_dead_node_is_removed_although_its_pods_never_terminate():
+    async def main():
+        async with cluster({"count": 3}) as whole:
+            await whole.client.apply(workload(3, 3))
+            await asyncio.sleep(5)
+            await whole.kill_node("a-1")
+            assert [node.metadata.name for node in await nodes_after(whole, 30 * 60)] == ["a-0", "a-2", "a-3"]
+
+    run(main())
+
+
+def test_a_pod_with_the_daemonset_annotation_goes_with_its_node():
+    spec = workload(1, 1)["spec"]["template"]["spec"] | {"nodeName": "a-0"}
+    metadata = {"name": "agent", "annotations": {AUTOSCALER_DAEMONSET_POD: "true"}}
+
+    async def main():
+        async with cluster() as whole:
+            await whole.client.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+            assert await nodes_after(whole, 120) == []
+
+    run(main())
+
+
+def test_a_control_plane_node_is_never_removed():
+    async def main():
+        async with cluster({"labels": {"node-role.kubernetes.io/control-plane": ""}}) as whole:
+            assert len(await nodes_after(whole, 120)) == 1
+
+    run(main())
+
+
+def test_an_old_system_pod_is_movable_even_with_a_local_volume():
+    owner = OwnerReference(api_version="apps/v1", kind="ReplicaSet", name="metrics", uid="1", controller=True)
+    metadata = ObjectMeta(
+        namespace="kube-system", owner_references=(owner,), creation_timestamp=Time("1970-01-01T00:00:00Z")
+    )
+    pod = Pod(
+        metadata=metadata, spec=PodSpec(volumes=(Volume(name="tmp", empty_dir=EmptyDirVolumeSource()),))
+    )
+    assert find_eviction_blocker(pod, {}, 3600) == "is in kube-system and has no PodDisruptionBudget"
+    assert find_eviction_blocker(pod, {}, 3601) == ""
+    assert find_eviction_blocker(pod, {"budget": 1}, 3601) == "has the local volume tmp"
 
 
 def test_an_idle_autoscaler_does_not_scan(monkeypatch):

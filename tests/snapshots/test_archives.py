@@ -137,6 +137,7 @@ def test_what_may_be_a_pod_but_cannot_be_read_is_recorded(load):
 
 def test_a_value_that_troubleshoot_has_masked_is_a_string(load):
     node = b"- apiVersion: v1\n  kind: Node\n  metadata:\n    name: a\n    uid: ***HIDDEN***:80\n"
+    node += b"  peers:\n    ***HIDDEN***: a\n    ***HIDDEN***: b\n"
     assert b'"***HIDDEN***:80"' in load(node).contents.keys[0].value
 
 

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from kube.apimachinery.config_files import ConfigFileError
 from kube.simulation.scenario.inputs.files import load_scenario
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.reporting import verdict
@@ -141,3 +142,112 @@ def test_a_failure_also_hits_nodes_that_were_added(tmp_path: Path) -> None:
         play(tmp_path, workload("web"), nodes=nodes, failures=[{"zone": "a", "at": "2m"}]), "deployment/web"
     )
     assert (web.ready, web.gaps[-1].begin) == (0, pytest.approx(120))
+
+
+def test_a_drain_names_the_data_and_the_pods_that_it_destroys(tmp_path: Path) -> None:
+    scratch = {"volumes": [{"name": "scratch", "emptyDir": {}}]}
+    result = play(
+        tmp_path,
+        workload("db", 1, "StatefulSet", **scratch),
+        workload("agent", None, "DaemonSet", **scratch),
+        {"metadata": {"name": "bare"}, "spec": pod_spec()},
+        steps=[{"at": "1m", "drain": "*"}],
+    )
+    (step,) = result.steps
+    assert (step.destroyed, step.lost_data) == (("pod/bare",), ("pod/db-0: emptyDir scratch",))
+
+
+def slow_to_stop(replicas: int, seconds: int) -> dict[str, object]:
+    web = workload("web", replicas, cpu="3")
+    web["spec"]["template"]["spec"]["containers"][0]["lifecycle"] = {
+        "preStop": {"sleep": {"seconds": seconds}}
+    }
+    return web
+
+
+def test_a_drain_waits_for_the_pre_stop_sleep(tmp_path: Path) -> None:
+    (step,) = play(tmp_path, slow_to_stop(2, 20), steps=DRAIN).steps
+    assert step.end == pytest.approx(80, abs=1.5)
+
+
+PRICED = {"name": "pool", "count": 4, "capacity": {"cpu": 4}, "zones": ["a", "b"], "price": 60}
+
+
+def test_a_spot_node_is_drained_during_its_notice_and_then_deleted(tmp_path: Path) -> None:
+    result = play(
+        tmp_path,
+        workload("web", 4, delay=20),
+        budget("one", "web", maxUnavailable=1),
+        nodes=[PRICED],
+        duration="5m",
+        steps=[{"at": "1m", "interrupt": {"zone": "b"}}],
+    )
+    (step,) = result.steps
+    assert (step.completed, step.end) == (True, pytest.approx(180))
+    assert (of(result, "deployment/web").lowest, of(result, "deployment/web").ready) == (0.75, 4)
+    assert result.cost == pytest.approx(2 * 5 + 2 * 3, abs=0.1)
+
+
+def test_a_budget_does_not_save_a_spot_node(tmp_path: Path) -> None:
+    result = play(
+        tmp_path,
+        workload("web", 4),
+        budget("all", "web", maxUnavailable=0),
+        nodes=[PRICED],
+        steps=[{"at": "1m", "interrupt": "pool-0", "notice": "30s"}],
+    )
+    (step,) = result.steps
+    assert (step.completed, step.end) == (False, pytest.approx(90))
+    assert step.obstacle.startswith("The notice ended before all pods had left.")
+    assert (of(result, "deployment/web").lowest, result.node_counts["pool"][-1]) == (0.75, 3)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("limits", "group", "sizes", "minutes"),
+    [
+        ({}, {}, (4, 5), 4),
+        ({"maxSurge": "50%"}, {}, (4, 6), 2),
+        ({"maxSurge": 0, "maxUnavailable": "10%"}, {"min": 4, "max": 4}, (3, 4), 4),
+        ({"maxSurge": 1, "maxUnavailable": 1}, {}, (3, 4), 2),
+    ],
+)
+def test_an_upgrade_replaces_a_full_pool_within_its_limits(
+    limits: dict[str, object], group: dict[str, int], sizes: tuple[int, int], minutes: int, tmp_path: Path
+) -> None:
+    """Each node takes a minute: 45 s to boot, and 15 s to drain."""
+    steps = [{"at": "1m", "upgrade": "pool-*", "boot": 45, **limits}]
+    result = play(tmp_path, slow_to_stop(4, 15), nodes=[PRICED | group], duration="6m", steps=steps)
+    whole, *nodes = result.steps
+    counts, web = result.node_counts["pool"], of(result, "deployment/web")
+    assert [each.node for each in nodes if each.completed] == [f"pool-{number}" for number in range(4)]
+    assert (whole.completed, whole.end) == (True, pytest.approx(60 + 60 * minutes, abs=15))
+    assert (round(min(counts[1:])), round(max(counts)), counts[-1]) == (*sizes, 4)
+    assert (web.ready, web.recovery >= 40) == (4, "maxUnavailable" in limits)
+
+
+def test_an_upgrade_stops_at_a_node_that_cannot_be_drained(tmp_path: Path) -> None:
+    step = {"at": "10s", "upgrade": "*", "boot": 0, "timeout": "1m"}
+    result = play(tmp_path, workload("web", 2), budget("all", "web", maxUnavailable=0), steps=[step])
+    whole, first = result.steps
+    assert (whole.completed, whole.obstacle) == (
+        False,
+        "It stopped at node-0, so 2 of 2 nodes were not replaced",
+    )
+    assert "The disruption budget all" in first.obstacle
+
+
+@pytest.mark.parametrize(
+    ("step", "message"),
+    [
+        ({"upgrade": "*", "maxSurge": 0}, "maxSurge and maxUnavailable can't both be 0"),
+        ({"upgrade": "*", "maxSurge": "many"}, "many is not a number of nodes"),
+        ({"drain": "*", "notice": 30}, "only a step with interrupt has this field"),
+        ({"interrupt": "spot-*"}, "it matches no node"),
+    ],
+)
+def test_a_mistake_in_an_upgrade_or_interruption_is_refused(
+    step: dict[str, object], message: str, tmp_path: Path
+) -> None:
+    with pytest.raises(ConfigFileError, match=message):
+        load_scenario(write(tmp_path, steps=[{"at": 0, **step}]))
