@@ -18,7 +18,11 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.controllers.volume.local_path_provisioner import PROVISIONERS
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import CLUSTER, Omission
-from kube.simulation.scenario.measuring.availability import CONTROLLERS, is_long_running_workload
+from kube.simulation.scenario.measuring.availability import (
+    CONTROLLERS,
+    find_custom_owner,
+    is_long_running_workload,
+)
 from kube.simulation.scenario.names import format_name_list, object_reference
 from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
 
@@ -55,7 +59,7 @@ class Coverage:
 
     def find_omissions(self, pod: Pod, *, is_from_dump: bool = True) -> Iterator[Omission]:
         """Yields what the model lacks in order to replace the pod as the real cluster would."""
-        spec, owner = pod.spec, controller_of(pod.metadata)
+        spec, owner = pod.spec, controller_of(pod.metadata) or find_custom_owner(pod)
         if absent := pod.metadata.annotations.get(ABSENT_OWNER):
             yield Omission("absent-owner")
         elif owner is not None and owner.kind not in _RUNNING_CONTROLLERS:
@@ -147,7 +151,10 @@ def find_dump_omissions(
         return
     namespaces = origin.only_namespaces or _find_single_namespace(origin)
     if namespaces:
-        yield CLUSTER, Omission("namespaces", f"it has only {' and '.join(namespaces)}; dump it with -A")
+        yield (
+            CLUSTER,
+            Omission("namespaces", f"it has only {format_name_list(namespaces)}; dump the cluster with -A"),
+        )
     if origin.unread:
         yield CLUSTER, Omission("unread", format_name_list(origin.unread))
     if not origin.objects_of_kind(PodDisruptionBudget):

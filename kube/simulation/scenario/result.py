@@ -212,7 +212,9 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
 
 def list_availability_gap_causes(gap: AvailabilityGapRecord) -> tuple[Cause, ...]:
     """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
-    found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
+    # A container's termination message can be a whole stack trace.
+    lines = {reason: text.partition("\n")[0] for reason, text in gap.causes.items()}
+    found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in lines.items()]
     usual = STARTUP_REASONS if gap.end is not None else {"MissingPods"}
     return tuple(each for each in found if each.reason not in usual) or tuple(found)
 

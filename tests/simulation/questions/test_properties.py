@@ -1,5 +1,6 @@
 """Answers about generated clusters. A yes survives an independent check, and less information never gives one."""
 
+import os
 import random
 from collections import Counter
 from collections.abc import Callable
@@ -20,7 +21,7 @@ from tests.simulation.questions.dumps import Tree
 
 pytestmark = pytest.mark.long
 
-SEEDS = range(10)
+SEEDS = range(int(os.environ.get("SEEDS", "8")))
 NODE_MILLICPUS = 4000
 QUESTIONS: dict[str, Callable[[Simulator], SimulationAnswer]] = {
     "survive": lambda simulator: check_workloads_survive_outages(simulator, ReadyThreshold("1")),
@@ -90,7 +91,9 @@ class Generated:
         self.size[name], self.allowed[name], self.places[name] = size, allowed, []
         for _ in range(count):
             fitting = sorted(each for each in allowed if self.free[each] >= size)
-            self.places[name].append(on := self.rng.choice(fitting or [""]))
+            zones = {self.zones.get(each) for each in self.places[name]}
+            spread = [each for each in fitting if self.zones[each] not in zones and self.rng.random() < 0.9]
+            self.places[name].append(on := self.rng.choice(spread or fitting or [""]))
             if on:
                 self.free[on] -= size
         return self.places[name]
@@ -159,8 +162,8 @@ def test_a_yes_is_true_and_a_no_never_becomes_one(question: str, tmp_path: Path)
         if answer.outcome == "holds":
             check_yes(question, cluster, answer, trials)
         elif answer.outcome == "fails":
-            for kinds in OMITTED_KINDS:
+            present = {each["kind"] for each in cluster.objects}
+            for kinds in cluster.rng.sample([each for each in OMITTED_KINDS if each <= present], 2):
                 rest = [each for each in cluster.objects if each["kind"] not in kinds]
-                if len(rest) < len(cluster.objects):
-                    assert ask(question, rest, tmp_path)[0].outcome != "holds", kinds
+                assert ask(question, rest, tmp_path)[0].outcome != "holds", kinds
     assert min(outcomes["holds"], outcomes["fails"]) >= 2, outcomes

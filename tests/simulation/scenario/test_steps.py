@@ -132,7 +132,7 @@ def test_nodes_are_paid_for_while_they_exist(tmp_path: Path) -> None:
     assert {(row.presence[0], row.presence[-1]) for row in result.nodes} == {(1, 0), (1, 1), (0, 1)}
     assert result.cost == pytest.approx(16, abs=0.4)
     assert result.node_hours == pytest.approx(19 / 60, abs=0.01)
-    assert [each.outcome for each in result.expectations] == ["holds", "fails"]
+    assert [each.outcome for each in result.expectations] == ["unchecked", "fails"]
     assert "without the 1 node" in result.expectations[0].detail
 
 

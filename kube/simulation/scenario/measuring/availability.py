@@ -16,6 +16,7 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_mirror_pod, is_pod_ready
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController
 from kube.apimachinery.meta.accessor import controller_of, has_condition
+from kube.apimachinery.meta.v1 import OwnerReference
 from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, WORKLOAD_LABEL
 from kube.simulation.scenario.measuring.control_plane import QuorumTracker
 from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
@@ -42,6 +43,13 @@ def is_long_running_workload(obj: Any) -> bool:
         is_kept = owner is not None and owner.kind in {kind.__name__ for kind in CONTROLLERS}
         return obj.spec.restart_policy in ("", "Always") and not is_kept and not is_mirror_pod(obj)
     return isinstance(obj, CONTROLLERS) and (owner is None or owner.kind != "Deployment")
+
+
+def find_custom_owner(pod: Pod) -> OwnerReference | None:
+    """Returns an owner that is a custom resource. Some operators, such as OLM, recreate pods that they own
+    without being their controller.
+    """
+    return next((each for each in pod.metadata.owner_references if "." in each.api_version), None)
 
 
 class AvailabilityGapRecord(Struct, kw_only=True):
@@ -263,6 +271,7 @@ class AvailabilityTracker:
         owner = controller_of(pod.metadata)
         if owner is not None and owner.uid in self._owners:
             return self._owners[owner.uid].name
+        owner = owner or find_custom_owner(pod)
         if is_mirror_pod(pod):
             kind, name = "static", pod.metadata.name.removesuffix(f"-{pod.spec.node_name}")
         elif owner is not None:
