@@ -40,6 +40,9 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
         ):
             ledger.leave_unchecked(f"node/{turn.node}", excuse)
     unplaced = _record_pods(ledger, trial, control_plane)
+    if unplaced:
+        for subject in _find_unschedulable_pods(simulator, trial):
+            ledger.fail(subject, "unschedulable")
     entries = ledger.close(simulator.accepted)
 
     # DaemonSet and static pods can't move, so they reduce their node's room instead.
@@ -81,6 +84,26 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
     )
 
 
+def _find_unschedulable_pods(simulator: Simulator, trial: Trial) -> list[str]:
+    """Returns the pods that find no node even before the first drain. That takes a run of its own, because
+    during the drains they can take the places of other pods.
+    """
+    pending = [
+        each
+        for each in trial.input_pods
+        if is_movable(each.pod) and not each.pod.spec.node_name
+        if all(one.reason not in BLOCKING_REASONS for one in each.omissions)
+    ]
+    if not pending:
+        return []
+    waiting = {
+        pod.metadata.uid
+        for pod in simulator.run("all-nodes", {"duration": 10}).pods
+        if not pod.spec.node_name
+    }
+    return [each.subject for each in pending if each.pod.metadata.uid in waiting]
+
+
 def _record_pods(ledger: Ledger, trial: Trial, control_plane: set[str]) -> set[str]:
     """Matches each pod of the input with one that has a node in the end. Returns those that have no match."""
     places = Counter(trial.placed)
@@ -108,8 +131,6 @@ def _record_pods(ledger: Ledger, trial: Trial, control_plane: set[str]) -> set[s
         unplaced.add(each.subject)
         if measured is not None and measured.placed >= measured.desired:  # a surplus pod of a rollout
             ledger.leave_unchecked(each.subject, Omission(NOT_ASKED))
-        elif not pod.spec.node_name and not each.is_displaced and not is_blocked:
-            ledger.fail(each.subject, "unschedulable")
         elif not is_blocked:
             ledger.leave_unchecked(
                 each.subject,

@@ -10,6 +10,8 @@ import pytest
 from kube import Cluster
 from kube.client.kubeconfig import kubeconfig as files
 from tests.cli.test_commands import kube
+from tests.simulation.questions.dumps import write_dump
+from tests.simulation.questions.test_omissions import HEALTHY, OPERATED
 from tests.simulation.scenario.objects import DUMP, workload, write
 from tests.simulation.scenario.test_origin import MONITOR, crd
 
@@ -65,6 +67,8 @@ async def test_a_live_cluster_gets_only_list_requests_and_keeps_its_secrets(tmp_
         (("s.yaml", "--from", str(DUMP)), 2, "--from is for a question"),
         (("--survive", "--from", str(DUMP), "--real-time"), 2, "--real-time is for scenarios"),
         (("--survive", "--from", "absent"), 1, "absent: No such file"),
+        (("--survive", "--from", str(DUMP), "--accept", "all"), 2, "all is not a reason: the choices are"),
+        (("--fit", "absent.yaml", "--from", str(DUMP)), 1, "cannot read absent.yaml"),
         (("--fit", "deploy/ap", "--from", str(DUMP)), 1, "did you mean deployment/api?"),
     ],
 )
@@ -74,3 +78,11 @@ def test_a_wrong_question_is_refused(
     done = kube("simulate", *flags, home=tmp_path)
     assert (done.returncode, done.stdout) == (status, "")
     assert message in done.stderr
+
+
+def test_an_absent_owner_gives_status_3_until_it_is_accepted(tmp_path: Path) -> None:
+    question = "simulate", "--fewest-nodes", "--from", str(write_dump(tmp_path, [*HEALTHY, OPERATED]))
+    done = kube(*question, home=tmp_path)
+    assert (done.returncode, done.stdout[:24]) == (3, "Not all could be checked")
+    assert "add --accept absent-owner" in done.stdout
+    assert kube(*question, "--accept", "absent-owner", home=tmp_path).returncode == 0

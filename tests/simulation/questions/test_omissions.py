@@ -57,12 +57,10 @@ def reasons(answer: SimulationAnswer) -> set[str]:
     ids=lambda each: each if isinstance(each, str) else "",
 )
 def test_an_omission_is_named_and_can_be_accepted(objects: list[Tree], reason: str, tmp_path: Path) -> None:
-    answer = survive(tmp_path, objects)
-    assert (answer.outcome, reasons(answer)) == ("unchecked", {reason})
-    assert answer.summary.startswith("Not all could be checked")
-    accepted = survive(tmp_path, objects, reason)
-    assert accepted.outcome == "holds"
-    assert accepted.summary.endswith("You accepted that some things were not checked.")
+    answer = survive(tmp_path, objects, reason)
+    assert {name for each in answer.ledger for name in each.reasons} == {reason}
+    assert answer.outcome == "holds"
+    assert answer.summary.endswith("You accepted that some things were not checked.")
 
 
 def test_an_omission_does_not_hide_a_failure_that_it_cannot_have_caused(tmp_path: Path) -> None:

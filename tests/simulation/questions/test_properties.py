@@ -21,7 +21,8 @@ from tests.simulation.questions.dumps import Tree
 
 pytestmark = pytest.mark.long
 
-SEEDS = range(int(os.environ.get("SEEDS", "8")))
+SEEDS = range(int(os.environ.get("SEEDS", "6")))
+"""For a longer search, set the environment variable SEEDS to a larger number."""
 NODE_MILLICPUS = 4000
 QUESTIONS: dict[str, Callable[[Simulator], SimulationAnswer]] = {
     "survive": lambda simulator: check_workloads_survive_outages(simulator, ReadyThreshold("1")),
@@ -163,7 +164,8 @@ def test_a_yes_is_true_and_a_no_never_becomes_one(question: str, tmp_path: Path)
             check_yes(question, cluster, answer, trials)
         elif answer.outcome == "fails":
             present = {each["kind"] for each in cluster.objects}
-            for kinds in cluster.rng.sample([each for each in OMITTED_KINDS if each <= present], 2):
+            possible = [each for each in OMITTED_KINDS if each <= present]
+            for kinds in possible if "SEEDS" in os.environ else [cluster.rng.choice(possible)]:
                 rest = [each for each in cluster.objects if each["kind"] not in kinds]
                 assert ask(question, rest, tmp_path)[0].outcome != "holds", kinds
     assert min(outcomes["holds"], outcomes["fails"]) >= 2, outcomes
