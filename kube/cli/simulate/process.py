@@ -49,12 +49,14 @@ from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_t
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""
-_INTERNAL_ERROR: Final = 70
-"""EX_SOFTWARE of sysexits.h."""
 _FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r")
 EXTERNAL_SCHEDULER_CONFIG_ERROR: Final = (
     "the scheduler of --scheduler-kubeconfig can't be configured here: start it with its own --config"
 )
+
+
+class _InternalError(CommandError):
+    exit_code = 70  # EX_SOFTWARE
 
 
 class ScenarioCommandRunner:
@@ -168,11 +170,9 @@ def report_contradictions() -> Iterator[None]:
     try:
         yield
     except ContradictionError as error:
-        failure = CommandError(
+        raise _InternalError(
             f"no answer, because a cross-check failed: {error}. This is a bug in kube-actors: please report it."
-        )
-        failure.exit_code = _INTERNAL_ERROR
-        raise failure from None
+        ) from None
 
 
 def _escape_formula(cell: object) -> object:

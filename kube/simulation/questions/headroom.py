@@ -197,7 +197,7 @@ class _Probe:
         self.pod = pod = next(iter(added), None)
         if (
             pod is None
-            or getattr(spec, "volume_claim_templates", ())
+            or getattr(spec, "volume_claim_templates", None)
             or pod.spec.resource_claims
             or has_ephemeral_volume(pod)
         ):

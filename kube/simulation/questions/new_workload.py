@@ -59,8 +59,12 @@ def _as_scalable(obj: Any) -> Any:
     )
     if not isinstance(obj, Pod | Job | CronJob):
         return replace(obj, metadata=replace(meta, labels=obj.metadata.labels))
-    job = obj.spec.job_template if isinstance(obj, CronJob) else obj
-    pod, replicas = (obj, 1) if isinstance(obj, Pod) else (job.spec.template, job.spec.parallelism or 1)
+    pod: Pod | PodTemplateSpec
+    if isinstance(obj, Pod):
+        pod, replicas = obj, 1
+    else:
+        job = obj.spec.job_template.spec if isinstance(obj, CronJob) else obj.spec
+        pod, replicas = job.template, job.parallelism or 1
     selector = {"simulate.kube-actors.dev/fit": "true"}
     template = PodTemplateSpec(
         metadata=ObjectMeta(labels={**pod.metadata.labels, **selector}, annotations=pod.metadata.annotations),

@@ -200,7 +200,7 @@ class _ScenarioJudge:
         excuses = {each: self._trial.find_drain_excuse(each) for each in failed}
         for step in steps:
             if step.node:
-                found = "holds" if step.completed else excuses[step] or "fails"
+                found: Outcome | Omission = "holds" if step.completed else excuses[step] or "fails"
                 self._record([f"node/{step.node}"], found, "blocked-drain", step.obstacle)
         if not failed:
             return "holds", "all were completed"

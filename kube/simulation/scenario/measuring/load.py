@@ -3,6 +3,7 @@ maximum. Does no I/O.
 """
 
 from collections import defaultdict
+from collections.abc import Sequence
 from math import inf
 
 from kube.api.helpers.resources import to_amounts
@@ -12,14 +13,14 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import NANO
 from kube.controllers.podautoscaler.controller import LIMITED
 from kube.controllers.podautoscaler.rules import TOO_MANY_REPLICAS
-from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.periods import TimeWeightedGauge
 
 
 class LoadTracker:
     """All amounts are in CPUs. The load counts from the moment at which the first replica is ready."""
 
-    def __init__(self, series: TimeSeries, length: float) -> None:
+    def __init__(self, series: Sequence[tuple[float, float]], length: float) -> None:
+        """``series`` has (seconds, CPUs) pairs. Each value applies until the next."""
         self.load, self.capacity, self.unserved = (TimeWeightedGauge(length) for _ in range(3))
         self.load.set(0.0, series[0][1])
         self._upcoming = list(reversed(series))

@@ -7,7 +7,6 @@ from typing import Final
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.quantity import NANO
-from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
@@ -50,7 +49,7 @@ class ScenarioMeasurements:
         tracker: AvailabilityTracker,
         fleet: NodeCostTracker,
         log: PodTimeline | None,
-        loads: Mapping[str, TimeSeries],
+        loads: Mapping[str, Sequence[tuple[float, float]]],
     ) -> None:
         self.collector = collector
         self.tracker = tracker
