@@ -33,6 +33,9 @@ from kube.simulation.scenario.result import Outage, Result
 GENERATOR_META_TAG: Final = '<meta name="generator" content="kube simulate">'
 """Identifies an HTML file as a generated report."""
 _MAX_ROWS: Final = 200
+_MAX_OPEN_NOTES: Final = 3
+_MAX_LINES: Final = 6
+"""The most series in a chart of workloads. The style sheet has this many colors."""
 
 
 class _ChartSpec(Struct, frozen=True):
@@ -44,6 +47,11 @@ class _ChartSpec(Struct, frozen=True):
     draw: Callable[[Series, ChartScale], str]
     text: Callable[[float], str]
     """Formats a y-axis value."""
+
+
+def _select_longest_waits(result: Result) -> Series:
+    longest = sorted(result.wait, key=lambda name: -max(result.wait[name], default=0))[:_MAX_LINES]
+    return {name: values for name, values in result.wait.items() if name in longest}
 
 
 _CHARTS: Final = (
@@ -60,11 +68,7 @@ _CHARTS: Final = (
     _ChartSpec(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
-        lambda result: (
-            dict(sorted(result.wait.items(), key=lambda item: -max(item[1], default=0))[:6])
-            if len(result.wait) > 6
-            else result.wait
-        ),
+        _select_longest_waits,
         charts.draw_line_chart,
         format_duration,
     ),
@@ -112,11 +116,10 @@ def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
         yield f'<section class="columns">{_render_div_per_result(results, _render_key_figures)}</section>'
     else:
         yield f'<section class="columns"><figure><h2>Comparison</h2>{_render_table(*build_comparison_table(results))}</figure></section>'
-    if loaded := dict.fromkeys(each.name for result in results for each in result.load):
-        yield from _render_charts([_build_load_chart(name) for name in loaded], results)
     if any(result.availability for result in results):
         yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_replica_table(result, results))}</section>'
-    yield from _render_charts(_CHARTS[:2], results)
+    loaded = dict.fromkeys(each.name for result in results for each in result.load)
+    yield from _render_charts([*map(_build_load_chart, loaded), *_CHARTS[:2]], results)
     yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_node_heatmap(result, results))}</section>'
     yield from _render_charts(_CHARTS[2:], results)
     yield f'<section class="columns one">{_render_workload_table(results)}</section>'
@@ -158,7 +161,10 @@ def _render_verdict(result: Result) -> str:
         f'<p><b class="{each.outcome}">{each.outcome}</b> {escape(f"{each.what}: {each.detail}")}</p>'
         for each in result.expectations
     ]
-    notes = f"<h2>What the model leaves out</h2>{_render_paragraphs(result.notes)}" if result.notes else ""
+    notes = (
+        f"<details{' open' * (len(result.notes) <= _MAX_OPEN_NOTES)}><summary>What the model leaves out</summary>"
+        f"{_render_paragraphs(result.notes)}</details>"
+    ) * bool(result.notes)
     return (
         f'<figure class="verdict {result.outcome}">'
         f"<h3>{escape(verdict.format_headline(result))}</h3>{''.join(checks)}"

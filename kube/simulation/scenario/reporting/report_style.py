@@ -29,7 +29,7 @@ body {
 .columns { display: grid; gap: 16px; margin-bottom: 16px; }
 .columns > * { min-width: 0; }
 .several .columns { grid-auto-flow: row; grid-template-columns: repeat(auto-fit, minmax(min(100%, 420px), 1fr)); }
-.one .charts { grid-template-columns: repeat(auto-fit, minmax(min(100%, 420px), 1fr)); }
+.one .charts { grid-template-columns: repeat(auto-fill, minmax(min(100%, 420px), 1fr)); }
 h1 { font-size: 28px; line-height: 1.2; letter-spacing: -0.01em; }
 h2 { font-size: 15px; display: inline; }
 h2 + p { display: inline; margin-left: 8px; color: var(--dim); }
@@ -79,7 +79,7 @@ td svg { width: 100%; min-width: 90px; height: 26px; }
 .verdict h3 { font-size: 17px; line-height: 1.35; }
 .verdict p { display: block; margin: 4px 0 0; }
 .verdict div { color: var(--dim); font-size: 13px; margin-top: 8px; }
-.verdict div h2 { font-size: inherit; }
+.verdict details { border: 0; padding: 0; }
 b { color: var(--own); }
 .holds { --own: var(--c0); } .fails { --own: var(--c1); } .unchecked { --own: var(--c3); }
 summary { cursor: pointer; font-weight: 600; }

@@ -3,7 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kube.simulation.scenario.reporting.verdict import find_scarcest_resource, is_ownerless
+from kube.simulation.scenario.reporting.verdict import (
+    find_scarcest_resource,
+    is_ownerless,
+    select_judged_workloads,
+)
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_money,
@@ -70,7 +74,7 @@ class KeyFigure(NamedTuple):
 
 
 def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterator[KeyFigure]:
-    workloads, replicas = result.workloads, result.availability
+    workloads, replicas = result.workloads, select_judged_workloads(result)
     yield KeyFigure(
         "lowest share of ready replicas",
         min((each.lowest for each in replicas), default=None),

@@ -37,7 +37,7 @@ def is_ownerless(entry: LedgerEntry) -> bool:
     return entry.outcome == "unchecked" and not OWNER_REASONS.isdisjoint(entry.reasons)
 
 
-def _select_judged_workloads(result: Result) -> list[Availability]:
+def select_judged_workloads(result: Result) -> list[Availability]:
     ownerless = {each.subject for each in result.ledger if is_ownerless(each)}
     return [each for each in result.availability if each.name not in ownerless]
 
@@ -48,9 +48,10 @@ def _count_phrases(*found: tuple[int, str, str]) -> list[str]:
 
 def describe_problems(result: Result) -> list[str]:
     """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst problem."""
-    workloads = _select_judged_workloads(result)
+    workloads = select_judged_workloads(result)
     states = Counter(map(_availability_severity, workloads))
     longest = max((each.downtime for each in workloads if each.ready), default=0)
+    singles = sum(map(_is_replaced_single_replica, workloads))
     outcomes, loss = Counter(each.outcome for each in result.expectations), result.control_plane_loss
     return [
         *([f"the control plane lost its majority at {format_duration(loss.at)}"] if loss else []),
@@ -61,7 +62,8 @@ def describe_problems(result: Result) -> list[str]:
             (
                 states[3],
                 "workload",
-                f"had no service for {'up to ' * (longest >= 1)}{format_approximate_duration(longest)}",
+                f"had no service for {'up to ' * (longest >= 1)}{format_approximate_duration(longest)}"
+                + f" ({singles:,} of them have a single replica)" * (singles >= MIN_GROUP_SIZE),
             ),
             (states[2], "workload", "ended with too few replicas"),
             (states[1], "workload", "had too few replicas for a while"),
@@ -159,12 +161,16 @@ def group_expected_gaps(
     for name, each in named:
         if each.gaps and each.kind == "DaemonSet" and all(_is_node_loss(gap) for gap in each.gaps):
             groups["DaemonSets lost the pods on the nodes that were lost"].append(name)
-        elif each.gaps and each.ready == each.desired == each.initial == 1:
+        elif _is_replaced_single_replica(each):
             groups["workloads with a single replica were down until it was replaced"].append(name)
     large = {text: names for text, names in groups.items() if len(names) >= MIN_GROUP_SIZE}
     hidden = {name for names in large.values() for name in names}
     lines = [f"{len(names):,} {text}: {format_name_list(names)}" for text, names in large.items()]
     return [(name, each) for name, each in named if name not in hidden], lines
+
+
+def _is_replaced_single_replica(each: Availability) -> bool:
+    return not each.lowest and each.ready == each.desired == each.initial == 1
 
 
 def _is_node_loss(gap: AvailabilityGap) -> bool:
@@ -175,7 +181,7 @@ def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]
     """Returns (display name, availability) pairs, worst first."""
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
-        _select_judged_workloads(result),
+        select_judged_workloads(result),
         key=lambda each: (-_availability_severity(each), each.lowest, -each.recovery),
     )
     return [
