@@ -39,8 +39,8 @@ _IGNORED_FILES: Final = re.compile(
 _START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
 _CHUNK_BYTES: Final = 1 << 16
 _INITIAL_UNPACK_LIMIT_BYTES: Final = 32 << 20
-_MEMORY_FACTOR: Final = 8
-"""The ratio of peak memory use to the size of a dump's text."""
+_MEMORY_FACTOR: Final = 5
+"""The ratio of peak memory use to the size of a dump's text, for JSON as kubectl indents it."""
 _MAX_COMPRESSION_RATIO: Final = 200
 """The maximum decompression ratio, to stop gzip bombs. Real dumps compress 10 to 100 times; gzip can reach
 1000, and more if nested.

@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 
 from kube.api.helpers.nodes import HOSTNAME_LABEL, ZONE_LABEL, is_control_plane_node
 from kube.api.types.core_v1 import Node
-from kube.apimachinery import quantity
+from kube.apimachinery import names, quantity
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup, find_node_group
 
@@ -36,6 +36,8 @@ def build_config_like(node: Node, name: str, zone: str, usual: KubeletConfig) ->
     # Cloud providers and CSI drivers repeat the node's name and zone in labels of their own.
     renamed = {node.metadata.name: name, labels.get(HOSTNAME_LABEL): name, labels.get(ZONE_LABEL): zone}
     labels = {key: value and (renamed.get(value) or value) for key, value in labels.items()}
+    # A support tool may have masked values, which a new Node can't register with.
+    labels = {key: value for key, value in labels.items() if not names.check_label_value(value)}
     return replace(
         usual,
         node_name=name,

@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import count
 from math import inf
 from typing import Final
 
@@ -74,8 +75,8 @@ class AdminActionRunner:
         self._pods = pods
         self._now = now
         self._explain_pod_scheduling = explain
-        self._replacements: Counter[str] = Counter()
-        """How often each original node has been replaced."""
+        self._replacements: set[str] = set()
+        """The names of the nodes that upgrades have started."""
         self._rng = SeededRandom(cluster.config.seed or 0).fork("steps")
 
     async def run(self, index: int, step: AdminAction) -> None:
@@ -308,8 +309,10 @@ class AdminActionRunner:
     async def _add_replacement(self, node: Node, step: AdminAction, entry: int) -> bool:
         """Starts a node like this one. Returns whether it has become Ready in time."""
         original, number = split_replacement_name(node.metadata.name)
-        number = self._replacements[original] = max(number, self._replacements[original]) + 1
-        name = f"{original[-_MAX_ORIGINAL_NAME_LENGTH:].lstrip('.-')}-r{number}"
+        stem = original[-_MAX_ORIGINAL_NAME_LENGTH:].lstrip(".-")
+        taken = self._replacements | self._measured.collector.nodes.keys()
+        name = next(each for each in (f"{stem}-r{later}" for later in count(number + 1)) if each not in taken)
+        self._replacements.add(name)
         group = find_node_group(self._loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         usual = draw_if_distribution((group and group.boot) or _DEFAULT_BOOT_SECONDS, self._rng)
         deadline = self._now() + MAX_NODE_PROVISION_SECONDS

@@ -1,6 +1,7 @@
 """The clusters that scenarios run on: one for real time, and one for virtual time that skips needless work."""
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Any, Final
@@ -68,7 +69,7 @@ class ScenarioCluster(Cluster):
         )
 
     async def launch_node_like(self, node: Node, name: str, boot: float) -> None:
-        """Starts a node that resembles ``node``, and registers after ``boot`` seconds. May return before then."""
+        """Starts a node that resembles ``node``, and registers after ``boot`` seconds. The caller must check that it becomes Ready."""
         zone, usual = node.metadata.labels.get(ZONE_LABEL, ""), default_node_config(next(self._node_numbers))
         config = build_config_like(node, name, zone, usual)
         assert self._machines is not None
@@ -77,7 +78,8 @@ class ScenarioCluster(Cluster):
             self._machines.cloud.launch_machine(config, boot)
         else:
             await self.system.clock.sleep(boot)
-            await self.add_node(config)
+            with suppress(TimeoutError):
+                await self.add_node(config)
 
 
 class _PodMutatingTransport:
