@@ -84,6 +84,7 @@ def convert_dump_files(
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     gaps = _note_omissions_of_tool(inventory, reader.controller_lists, is_must_gather=is_must_gather)
     _remove_webhooks_and_api_services(inventory)
+    _update_owner_versions(inventory)
     stand_ins.add_missing_dependency_stubs(inventory)
     _drop_dangling_owner_refs(inventory)
     workloads.annotate_pods_to_preserve_state(inventory)
@@ -207,6 +208,19 @@ def _remove_webhooks_and_api_services(inventory: DumpInventory) -> None:
             )
 
 
+def _update_owner_versions(inventory: DumpInventory) -> None:
+    """Replaces removed API versions in owner references, which the controllers would not recognize."""
+    for obj in inventory.all():
+        owners = tuple(
+            replace(
+                each, api_version=_BETA_TO_STABLE_VERSION.get((each.api_version, each.kind), each.api_version)
+            )
+            for each in obj.metadata.owner_references
+        )
+        if owners != obj.metadata.owner_references:
+            inventory.put(with_metadata(obj, "owner_references", owners))
+
+
 def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
     """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the dependents."""
     uids = {obj.metadata.uid for obj in inventory.all()}
@@ -214,6 +228,10 @@ def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
         owners = obj.metadata.owner_references
         if missing := [each for each in owners if each.uid not in uids]:
             owner, marks = controller_of(obj.metadata), {}
+            if owner is None and isinstance(
+                obj, Pod
+            ):  # some operators don't declare themselves the controller
+                owner = next((each for each in missing if each.kind != "Node"), None)
             if owner is not None and owner in missing:
                 marks[ABSENT_OWNER] = f"{owner.kind}/{owner.name}"
                 if owner.kind == "DaemonSet":

@@ -6,7 +6,9 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
 
 ABSENT_OWNER: Final = "dump.kube-actors.dev/absent-owner"
-"""On an object whose controller is not in the dump. The value is the controller's ``Kind/name``."""
+"""On an object whose controller is not in the dump, or a pod whose only owners are not. The value is the
+owner's ``Kind/name``.
+"""
 STAND_IN: Final = "dump.kube-actors.dev/stand-in"
 """On an object that the dump lacks, and that was made up because others need it. The value is ``true``."""
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.nodes import is_control_plane_node, is_node_ready
+from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Node, Pod
@@ -31,6 +31,7 @@ from kube.kubelet.simulated.node_groups import (
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
+from kube.simulation.scenario.measuring.control_plane import find_control_plane_nodes
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import format_name_list, format_reference, object_reference
 from kube.simulation.scenario.result import DrainImpact, StepResult, list_availability_gap_causes
@@ -134,14 +135,14 @@ class AdminActionRunner:
         return True
 
     def _record_destruction(self, pod: Pod, entry: int) -> None:
-        """Records what is lost with the pod: the pod itself if it has no controller, and its emptyDir volumes."""
+        """Records what is lost with the pod: the pod itself if it has no owner, and its emptyDir volumes."""
         if is_pod_terminal(pod) or not _is_evicted_by_drain(pod):
             return
         name = object_reference(pod)
         directories = [each.name for each in pod.spec.volumes if each.empty_dir is not None]
         self._add_losses(
             entry,
-            destroyed=() if get_original_controller_kind(pod) else (name,),
+            destroyed=() if pod.metadata.owner_references or get_original_controller_kind(pod) else (name,),
             lost_data=(f"{name}: emptyDir {', '.join(directories)}",) if directories else (),
         )
 
@@ -265,7 +266,7 @@ class AdminActionRunner:
         """Replaces the nodes, maxSurge plus maxUnavailable at a time, as managed node pools do. The upgrade
         stops at a node that can't be drained. Returns whether all nodes were replaced.
         """
-        if own := [node.metadata.name for node in nodes if is_control_plane_node(node.metadata.labels)]:
+        if own := sorted(find_control_plane_nodes(nodes, self._pods.list())):
             raise LookupError(
                 f"only workers can be upgraded: select nodes other than {format_name_list(own)}"
             )
@@ -348,10 +349,10 @@ class AdminActionRunner:
     async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
-        if removes and is_control_plane_node(node.metadata.labels):
+        pods = await self._list_pods_on_node(name)
+        if removes and find_control_plane_nodes([node], pods):
             self._update_step_result(entry, obstacle="It belongs to the control plane")
             return False
-        pods = await self._list_pods_on_node(name)
         if removes and (bound := [object_reference(pod) for pod in pods if _would_not_be_recreated(pod)]):
             self._update_step_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
             return False

@@ -248,6 +248,12 @@ def test_a_pod_moves_although_the_dump_lacks_what_it_uses(missing: str, tmp_path
     assert (result.steps[0].destroyed, sum(each.created for each in result.workloads)) == ((), 1)
 
 
+def test_a_pod_is_replaced_although_its_owner_has_a_removed_api_version(tmp_path: Path) -> None:
+    origin = dump(tmp_path, node("a1"), node("b1"), *deployment(pod_spec()))
+    origin.write_text(origin.read_text().replace("apps/v1", "extensions/v1beta1"))
+    assert of(play(tmp_path, origin=origin, steps=[{"at": "1m", "drain": "a1"}]), "deployment/web").ready == 1
+
+
 def test_a_pod_whose_daemon_set_is_not_in_the_dump_does_not_keep_its_node(tmp_path: Path) -> None:
     agent = running("agent", "a1", pod_spec(), owned_by("DaemonSet", "agent"))
     master = node("c1", labels={"node-role.kubernetes.io/control-plane": ""})
