@@ -4,12 +4,13 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import count
 from math import inf
 from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.nodes import is_control_plane_node, is_node_ready
+from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Node, Pod
@@ -30,6 +31,7 @@ from kube.kubelet.simulated.node_groups import (
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
+from kube.simulation.scenario.measuring.control_plane import find_control_plane_nodes
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import format_name_list, format_reference, object_reference
 from kube.simulation.scenario.result import DrainImpact, StepResult, list_availability_gap_causes
@@ -74,8 +76,8 @@ class AdminActionRunner:
         self._pods = pods
         self._now = now
         self._explain_pod_scheduling = explain
-        self._replacements: Counter[str] = Counter()
-        """How often each original node has been replaced."""
+        self._replacements: set[str] = set()
+        """The names of the nodes that upgrades have started."""
         self._rng = SeededRandom(cluster.config.seed or 0).fork("steps")
 
     async def run(self, index: int, step: AdminAction) -> None:
@@ -133,14 +135,14 @@ class AdminActionRunner:
         return True
 
     def _record_destruction(self, pod: Pod, entry: int) -> None:
-        """Records what is lost with the pod: the pod itself if it has no controller, and its emptyDir volumes."""
+        """Records what is lost with the pod: the pod itself if it has no owner, and its emptyDir volumes."""
         if is_pod_terminal(pod) or not _is_evicted_by_drain(pod):
             return
         name = object_reference(pod)
         directories = [each.name for each in pod.spec.volumes if each.empty_dir is not None]
         self._add_losses(
             entry,
-            destroyed=() if get_original_controller_kind(pod) else (name,),
+            destroyed=() if pod.metadata.owner_references or get_original_controller_kind(pod) else (name,),
             lost_data=(f"{name}: emptyDir {', '.join(directories)}",) if directories else (),
         )
 
@@ -264,7 +266,7 @@ class AdminActionRunner:
         """Replaces the nodes, maxSurge plus maxUnavailable at a time, as managed node pools do. The upgrade
         stops at a node that can't be drained. Returns whether all nodes were replaced.
         """
-        if own := [node.metadata.name for node in nodes if is_control_plane_node(node.metadata.labels)]:
+        if own := sorted(find_control_plane_nodes(nodes, self._pods.list())):
             raise LookupError(
                 f"only workers can be upgraded: select nodes other than {format_name_list(own)}"
             )
@@ -308,8 +310,10 @@ class AdminActionRunner:
     async def _add_replacement(self, node: Node, step: AdminAction, entry: int) -> bool:
         """Starts a node like this one. Returns whether it has become Ready in time."""
         original, number = split_replacement_name(node.metadata.name)
-        number = self._replacements[original] = max(number, self._replacements[original]) + 1
-        name = f"{original[-_MAX_ORIGINAL_NAME_LENGTH:].lstrip('.-')}-r{number}"
+        stem = original[-_MAX_ORIGINAL_NAME_LENGTH:].lstrip(".-")
+        taken = self._replacements | self._measured.collector.nodes.keys()
+        name = next(each for each in (f"{stem}-r{later}" for later in count(number + 1)) if each not in taken)
+        self._replacements.add(name)
         group = find_node_group(self._loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         usual = draw_if_distribution((group and group.boot) or _DEFAULT_BOOT_SECONDS, self._rng)
         deadline = self._now() + MAX_NODE_PROVISION_SECONDS
@@ -345,10 +349,10 @@ class AdminActionRunner:
     async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
-        if removes and is_control_plane_node(node.metadata.labels):
+        pods = await self._list_pods_on_node(name)
+        if removes and find_control_plane_nodes([node], pods):
             self._update_step_result(entry, obstacle="It belongs to the control plane")
             return False
-        pods = await self._list_pods_on_node(name)
         if removes and (bound := [object_reference(pod) for pod in pods if _would_not_be_recreated(pod)]):
             self._update_step_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
             return False
