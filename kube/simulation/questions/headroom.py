@@ -17,10 +17,9 @@ from kube.api.helpers.resources import to_amounts
 from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import compute_object_quota_usage
 from kube.api.resources import build_builtin_resource_table
-from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, PodStatus, ResourceQuota
+from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, PodStatus, ResourceQuota
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.typed import TypedClient
-from kube.cluster.cluster import Cluster
 from kube.scheduler.config.load import load_scheduler_config
 from kube.scheduler.schedule_one import RejectionResult
 from kube.simulation.questions.answer import SimulationAnswer, build_answer
@@ -34,6 +33,7 @@ from kube.simulation.scenario.names import find_object_by_reference, object_refe
 from kube.simulation.scenario.reporting.verdict import parse_insufficient_resources
 from kube.simulation.scenario.reporting.words import format_number, pluralize
 from kube.simulation.scenario.trial import Trial
+from kube.simulation.scenario.virtual_cluster import ScenarioCluster
 from kube.why.replay import SchedulerReplay
 
 _MAX_EXTRA_REPLICAS: Final = 50_000
@@ -99,7 +99,6 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
         simulator.save("fit", build_scenario(found.more + 1, _ALL_REPLICAS_SECONDS))
 
     ledger = _record_evidence(trial, name)
-    ledger.leave_unchecked(name, *probe.omissions)
     if injected := isinstance(target, Path) and origin.siblings.injected(
         workload.metadata.namespace or "default"
     ):
@@ -179,10 +178,9 @@ class _Probe:
         self.pod: Pod | None = None
         self.headroom: _Headroom | None = None
         """Stays None if each replica has volumes or devices of its own, which copies of one pod would share."""
-        self.omissions: list[Omission] = []
         self._workload, self._config, self._known = workload, config, known
 
-    async def place_copies(self, cluster: Cluster) -> None:
+    async def place_copies(self, cluster: ScenarioCluster) -> None:
         client, spec = cluster.reader, self._workload.spec
         namespace = self._workload.metadata.namespace or "default"
         labels = spec.template.metadata.labels.items()
@@ -202,32 +200,48 @@ class _Probe:
             or has_ephemeral_volume(pod)
         ):
             return
-        for claim in await client.list(PersistentVolumeClaim, namespace=namespace):
-            if claim.metadata.name in pod_pvc_names(pod) and "ReadWriteOnce" in claim.spec.access_modes:
-                self.omissions.append(
-                    Omission("volume", f"replicas share {claim.metadata.name}, which only one node can use")
-                )
         configuration = load_scheduler_config(self._config)
         replay = SchedulerReplay(client, pod, "", configuration.profiles, configuration.registry)
-        await replay.load_cluster_state()
-        replay.scheduler.pod_changed(None, pod, 0.0)
+        await replay.load_cluster_state()  # without the pod itself, whose place the first copy may take
         cycle, quota = (
             replay.scheduler.cycles[pod.spec.scheduler_name],
             await _find_tightest_quota(client, pod),
         )
-        unbound, count = replace(pod, spec=replace(pod.spec, node_name=""), status=PodStatus()), 1
-        while quota is None or count < 1 + quota.more:
+        node, remarks = await _find_disk_node(cluster, pod)
+        copy, count = replace(pod, spec=replace(pod.spec, node_name=node), status=PodStatus()), 0
+        while quota is None or count <= quota.more:
             name = f"{pod.metadata.name}-{count}"
-            result = cycle.run(replace(unbound, metadata=replace(pod.metadata, name=name, uid=name)))
+            result = cycle.run(replace(copy, metadata=replace(pod.metadata, name=name, uid=name)))
             if isinstance(result, RejectionResult):
-                self.headroom = (
-                    _Headroom(count, [result.message])
-                    if result.status.is_rejected
-                    else _Headroom(count, (), [result.message])
+                is_full = result.status.is_rejected
+                self.headroom = _Headroom(
+                    count, [result.message] * is_full, remarks if is_full else [result.message]
                 )
                 return
             count += 1
         self.headroom = quota._replace(more=count)
+
+
+async def _find_disk_node(cluster: ScenarioCluster, pod: Pod) -> tuple[str, list[str]]:
+    """Returns the node to which a disk confines the pod's copies, or "", and a remark on it. The scheduler does
+    not know about attachments, but replicas on other nodes would never start.
+    """
+    client, namespace = cluster.reader, pod.metadata.namespace
+    disks = {
+        each.metadata.name
+        for each in await client.list(PersistentVolume)
+        if cluster.volumes.is_single_node(each)
+    }
+    for claim in await client.list(PersistentVolumeClaim, namespace=namespace):
+        if claim.spec.volume_name in disks and (name := claim.metadata.name) in pod_pvc_names(pod):
+            pods = await client.list(Pod, namespace=namespace)
+            user = next(
+                (each for each in pods if each.status.phase == "Running" and name in pod_pvc_names(each)), pod
+            )
+            return user.spec.node_name, [
+                f"The ReadWriteOnce volume {name} is attached to {user.spec.node_name}."
+            ]
+    return "", []
 
 
 async def _find_tightest_quota(client: TypedClient, pod: Pod) -> _Headroom | None:

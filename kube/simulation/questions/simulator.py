@@ -16,7 +16,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario_from_bytes
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import CLUSTER, Omission
-from kube.simulation.scenario.run import Connect, Report, ScenarioRun, run_trial_in_virtual_time
+from kube.simulation.scenario.run import Inspect, Report, ScenarioRun, run_trial_in_virtual_time
 from kube.simulation.scenario.trial import Trial
 
 _MAX_DRAIN_SECONDS: Final = 1500
@@ -37,7 +37,7 @@ class Simulator(Struct, frozen=True, kw_only=True):
     progress: Callable[[LoadedScenario], AbstractContextManager[Report | None]] = lambda _: nullcontext()
 
     def run(
-        self, name: str, fields: Mapping[str, Any], *, settle: float = 0, inspect: Connect | None = None
+        self, name: str, fields: Mapping[str, Any], *, settle: float = 0, inspect: Inspect | None = None
     ) -> Trial:
         """Runs a scenario, given the fields of its file. Without a ``duration``, it ends ``settle`` seconds after
         its last step. Raises ConfigurationError.

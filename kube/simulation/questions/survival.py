@@ -265,12 +265,10 @@ def _format_summary(entries: Sequence[LedgerEntry], workloads: int, tried: str) 
     failed = [each for each in entries if each.outcome == "fails"]
     harmed = len({each.workload for each in failed if each.workload})
     blocked = sum("blocked-drain" in each.reasons for each in failed)
-    sentences = [
-        *(
-            ["the control plane does not survive the loss of a zone"]
-            * any("control-plane" in each.reasons for each in failed)
-        ),
-        f"{harmed:,} of {pluralize(workloads, 'workload')} did not survive {tried}",
-        *([f"{pluralize(blocked, 'drain')} did not complete"] * bool(blocked)),
-    ]
-    return f"No: {'. '.join(sentences)}."
+    is_stopped = any("control-plane" in each.reasons for each in failed)
+    findings = (
+        (is_stopped, "the control plane does not survive the loss of a zone"),
+        (harmed, f"{harmed:,} of {pluralize(workloads, 'workload')} did not survive {tried}"),
+        (blocked, f"{pluralize(blocked, 'drain')} did not complete"),
+    )
+    return f"No: {'. '.join(text for is_found, text in findings if is_found)}."

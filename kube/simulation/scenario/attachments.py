@@ -53,7 +53,7 @@ class SingleNodeVolumes:
         disks = {
             obj.metadata.name
             for obj in objects
-            if isinstance(obj, PersistentVolume) and self._is_single_node(obj)
+            if isinstance(obj, PersistentVolume) and self.is_single_node(obj)
         }
         claims = {
             (obj.metadata.namespace, obj.metadata.name): obj.spec.volume_name
@@ -74,7 +74,7 @@ class SingleNodeVolumes:
         for name, _ in iter_pod_pvcs(pod) if self._has_disks else ():
             with suppress(NotFoundError):  # the kubelet reports a missing PVC itself
                 claim = await client.get(PersistentVolumeClaim, name, namespace=namespace)
-                if (bound := claim.spec.volume_name) and self._is_single_node(
+                if (bound := claim.spec.volume_name) and self.is_single_node(
                     found := await client.get(PersistentVolume, bound)
                 ):
                     volumes[bound] = found
@@ -116,7 +116,7 @@ class SingleNodeVolumes:
                 if attachment.node == name:
                     self._detach_if_unused(volume, attachment)
 
-    def _is_single_node(self, volume: PersistentVolume) -> bool:
+    def is_single_node(self, volume: PersistentVolume) -> bool:
         spec = translate_pv_to_csi(volume).spec
         is_attached = (
             spec.csi.driver not in self._drivers_without_attach if spec.csi else spec.iscsi or spec.fc
@@ -124,9 +124,7 @@ class SingleNodeVolumes:
         return bool(is_attached) and not allows_multi_attach(volume)
 
     def _find_inline_disks(self, pod: Pod) -> dict[str, PersistentVolume]:
-        return {
-            name: each for name, each in inline_volumes_by_name(pod).items() if self._is_single_node(each)
-        }
+        return {name: each for name, each in inline_volumes_by_name(pod).items() if self.is_single_node(each)}
 
     def _attach(self, volume: str, pod: Pod) -> _Attachment:
         """Attaches the volume for the pod, unless another node holds it. Returns its attachment in both cases."""

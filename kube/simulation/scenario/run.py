@@ -78,6 +78,7 @@ class Progress(Struct, frozen=True, kw_only=True):
 
 Report = Callable[[Progress], object]
 Connect = Callable[[Cluster], Awaitable[None]]
+Inspect = Callable[[ScenarioCluster], Awaitable[None]]
 
 
 def simulate(
@@ -130,7 +131,7 @@ class ScenarioRun:
         connect: Connect | None = None,
         log: PodTimeline | None = None,
         settle: float | None = None,
-        inspect: Connect | None = None,
+        inspect: Inspect | None = None,
         accepted: Collection[str] = (),
     ) -> None:
         """Sets up the run.

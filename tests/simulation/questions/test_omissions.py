@@ -22,8 +22,9 @@ from tests.simulation.questions.dumps import (
     owned_by,
     pod,
     simulator,
+    zonal_volume,
 )
-from tests.simulation.questions.test_properties import ask
+from tests.simulation.questions.test_properties import QUESTIONS, ask
 from tests.simulation.scenario.objects import pod_spec, workload
 
 pytestmark = pytest.mark.long
@@ -57,7 +58,9 @@ def reasons(answer: SimulationAnswer) -> set[str]:
     ids=lambda each: each if isinstance(each, str) else "",
 )
 def test_an_omission_is_named_and_can_be_accepted(objects: list[Tree], reason: str, tmp_path: Path) -> None:
-    answer = survive(tmp_path, objects, reason)
+    # These three reasons apply to every question alike, so the quicker one suffices.
+    question = "fewest-nodes" if reason in ("no-requests", "missing-pods", "no-budgets") else "survive"
+    answer = QUESTIONS[question](simulator(tmp_path, objects, accepted=[reason]))
     assert {name for each in answer.ledger for name in each.reasons} == {reason}
     assert answer.outcome == "holds"
     assert answer.summary.endswith("You accepted that some things were not checked.")
@@ -153,3 +156,15 @@ def test_fit_runs_one_replica_however_many_fit(tmp_path: Path) -> None:
     nodes = [node(f"n{number}", "a") for number in range(85)]
     answer, (trial,) = ask("fit", [*nodes, *deployment("web", ["n0"], 10)], tmp_path)
     assert (answer.rows[0][2:], len(trial.pods)) == ((f"{85 * 110 - 1:,}", "pods"), 2)
+
+
+def test_replicas_that_share_a_disk_fit_only_on_its_node(tmp_path: Path) -> None:
+    volume, claim = zonal_volume("data", "b")
+    del volume["spec"]["nfs"]
+    volume["spec"] |= {
+        "accessModes": ["ReadWriteOnce"],
+        "csi": {"driver": "disk.example.com", "volumeHandle": "one"},
+    }
+    objects = [*NODES, volume, claim, *deployment("db", ["b1"], **mounting("data"))]
+    answer = compute_headroom(simulator(tmp_path, objects), "deployment/db")
+    assert (answer.outcome, answer.summary) == ("holds", "7 more replicas of deployment/db fit.")

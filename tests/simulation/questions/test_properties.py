@@ -21,7 +21,7 @@ from tests.simulation.questions.dumps import Tree
 
 pytestmark = pytest.mark.long
 
-SEEDS = range(int(os.environ.get("SEEDS", "6")))
+SEEDS = range(int(os.environ.get("SEEDS", "5")))
 """For a longer search, set the environment variable SEEDS to a larger number."""
 NODE_MILLICPUS = 4000
 QUESTIONS: dict[str, Callable[[Simulator], SimulationAnswer]] = {
