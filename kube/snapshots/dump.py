@@ -133,7 +133,7 @@ def _is_crd(tree: Tree) -> bool:
 def _add_objects_to_inventory(inventory: DumpInventory, trees: Iterable[Tree]) -> None:
     for tree in trees:
         kind, name = tree["kind"], _namespaced_name(tree)
-        version = _BETA_TO_STABLE_VERSION.get((tree["apiVersion"], kind), tree["apiVersion"])
+        version = _BETA_TO_STABLE_VERSION.get((tree["apiVersion"], kind)) or str(tree["apiVersion"])
         resource = inventory.table.by_api_version(version, kind)
         home = resource and inventory.table.storage_resource_for(resource)
         if resource is None or home is None:

@@ -80,7 +80,6 @@ def test_what_is_left_out_is_listed_and_the_rest_is_loaded(load):
         "kind": "Cart",
         "name": "one",
         "uid": "Cart-one",
-        "controller": True,
     }
     snapshot = load(
         thing("v1", "Namespace", "default"),
