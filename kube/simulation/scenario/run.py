@@ -22,7 +22,7 @@ from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
-from kube.simulation.loop import VirtualTimeLoop
+from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 from kube.simulation.scenario.coverage import Coverage, find_dump_omissions
 from kube.simulation.scenario.cross_checks import check_steps
 from kube.simulation.scenario.expectations import judge_scenario
@@ -92,8 +92,9 @@ def simulate(
     """Runs a scenario file in virtual time on a new event loop. ``seed`` overrides the seed in the file.
     ``accept`` names reasons for not being checked that the result's ``outcome`` disregards.
 
-    With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. If an event loop
-    is already running, call this function from another thread. Raises ConfigFileError, and ValueError for an unknown reason.
+    With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. It also works in
+    a Jupyter cell: an event loop that is already running is blocked meanwhile. Raises ConfigFileError, and
+    ValueError for an unknown reason.
     """
     accepted = parse_accepted_reasons(accept)
     require_non_async_function("progress", progress)
@@ -108,8 +109,7 @@ def run_in_virtual_time(run: "ScenarioRun") -> Result:
 
 
 def run_trial_in_virtual_time(run: "ScenarioRun") -> Trial:
-    with asyncio.Runner(loop_factory=_create_loop) as runner:
-        return runner.run(run.run_trial())
+    return run_on_loop(run.run_trial(), _create_loop())
 
 
 def _create_loop() -> VirtualTimeLoop:
