@@ -13,7 +13,7 @@ from msgspec import Struct
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Node
 from kube.apimachinery import config_files
-from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.config_files import ConfigFileError, ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_owner_only_file
 from kube.base.table import format_table
@@ -116,6 +116,11 @@ class SimulationQuestionRunner:
             return compute_headroom(simulator, path if is_file else question.fit)
         except LookupError as error:
             raise CommandError(f"--fit: {error}") from None
+        except ConfigFileError as error:
+            # The user wrote the manifest, not the scenario that applies it.
+            if why := str(error).partition(": steps[0].apply: ")[2]:
+                raise CommandError(f"--fit: {path}: {why}") from None
+            raise
 
 
 async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, list[str]]:

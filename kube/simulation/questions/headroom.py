@@ -145,7 +145,7 @@ def _read_headroom(trial: Trial, name: str, before: int) -> _Headroom:
         for each in causes
         if each.text not in limits and not (limits and each.reason in STARTUP_REASONS)
     ]
-    if any("PersistentVolumeClaim" in each for each in remarks):
+    if any("PersistentVolumeClaim" in each for each in remarks) and any("volume" in each for each in limits):
         limits, remarks = [], [*limits, *remarks]
     return _Headroom(
         max(0, found.placed - before), limits, [*remarks, *filter(None, [trial.result.steps[0].obstacle])]

@@ -39,6 +39,8 @@ def read_new_workload(path: Path, origin: SourceCluster) -> tuple[Any, list[Any]
             (), f"{path} must have exactly one Deployment, StatefulSet, Job or Pod, but has {has}"
         )
     workload = _as_scalable(workloads[0])
+    if (workload.spec.replicas or 0) < 0:
+        raise build_error((), f"{path}: replicas must not be negative")
     known = {object_reference(obj) for obj in origin.stored.values()}
     if (name := object_reference(workload)) in known:
         raise build_error(

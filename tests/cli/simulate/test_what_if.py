@@ -86,3 +86,9 @@ def test_an_absent_owner_gives_status_3_until_it_is_accepted(tmp_path: Path) -> 
     assert (done.returncode, done.stdout[:24]) == (3, "Not all could be checked")
     assert "add --accept absent-owner" in done.stdout
     assert kube(*question, "--accept", "absent-owner", home=tmp_path).returncode == 0
+
+
+def test_an_invalid_manifest_for_fit_is_reported_by_its_own_name(tmp_path: Path) -> None:
+    (path := tmp_path / "new.json").write_text(json.dumps(workload("New")))
+    done = kube("simulate", "--from", str(DUMP), "--fit", str(path), home=tmp_path)
+    assert done.stderr.startswith(f'Error: --fit: {path}: Deployment.apps "New" is invalid')
