@@ -154,8 +154,8 @@ def test_a_new_workload_may_get_the_sidecars_of_its_namespace(tmp_path: Path) ->
 
 def test_fit_runs_one_replica_however_many_fit(tmp_path: Path) -> None:
     nodes = [node(f"n{number}", "a") for number in range(85)]
-    answer, (trial,) = ask("fit", [*nodes, *deployment("web", ["n0"], 10)], tmp_path)
-    assert (answer.rows[0][2:], len(trial.pods)) == ((f"{85 * 110 - 1:,}", "pods"), 2)
+    answer, (trial,) = ask("fit", [*nodes, *deployment("web", ["n0"], 200)], tmp_path)
+    assert (answer.rows[0][2:], len(trial.pods)) == ((f"{85 * 20 - 1:,}", "cpu"), 2)
 
 
 def test_replicas_that_share_a_disk_fit_only_on_its_node(tmp_path: Path) -> None:
