@@ -6,7 +6,6 @@ its body is read.
 
 import asyncio
 import contextlib
-import socket
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from functools import partial
@@ -44,6 +43,7 @@ from kube.apiserver.http.messages import (
     StreamWriter,
     text_response,
 )
+from kube.apiserver.http.write_buffers import shrink_write_buffers
 from kube.base.clock import Clock
 from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
@@ -58,10 +58,6 @@ _MAX_WRITE_BYTES: Final = 96 * 1024
 """The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
 shrinks after a large write. Much lower limits slow down watches.
 """
-_STREAM_BUFFER_BYTES: Final = 4 * 1024
-"""A stream is congested when more than this is waiting in the transport. The default for TLS is 512 KiB."""
-_STREAM_UNSENT_BYTES: Final = 128 * 1024
-"""The kernel's limit for a stream's unsent bytes. Without it, a stalled client takes megabytes of kernel memory."""
 _NO_PROXY_BUFFERING: Final = ("X-Accel-Buffering", "no")
 """By default, nginx holds back a response until its buffer is full."""
 _ASCII: Final = bytes(range(128))
@@ -470,20 +466,12 @@ class Connection(asyncio.Protocol):
     def _write_stream_head(self, response: HttpResponse | HttpStream) -> None:
         if not any(name.lower() == "x-accel-buffering" for name, _ in response.headers):
             response.headers.append(_NO_PROXY_BUFFERING)
-        self._shrink_write_buffers()
+        shrink_write_buffers(self._transport)
         self.write(self._encode_response_head(response, None))
 
     def _write_stream_end(self) -> None:
         if not self._is_http_1_0:
             self.write(LAST_CHUNK)
-
-    def _shrink_write_buffers(self) -> None:
-        if self._transport is None or self._transport.is_closing():
-            return
-        self._transport.set_write_buffer_limits(_STREAM_BUFFER_BYTES)
-        if (option := getattr(socket, "TCP_NOTSENT_LOWAT", None)) and self.socket is not None:
-            with contextlib.suppress(OSError):  # not a TCP socket, or already reset
-                self.socket.setsockopt(socket.IPPROTO_TCP, option, _STREAM_UNSENT_BYTES)
 
     @contextlib.contextmanager
     def cancel_on_disconnect(self) -> Iterator[None]:
@@ -501,7 +489,7 @@ class Connection(asyncio.Protocol):
         if response.websocket:
             from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
-            self._shrink_write_buffers()
+            shrink_write_buffers(self._transport)
             await stream_over_websocket(self, request, response)
             return
         self._write_stream_head(response)
