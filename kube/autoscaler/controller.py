@@ -16,7 +16,7 @@ from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.autoscaler import scale_up
 from kube.autoscaler.actuator import DELETION_CANDIDATE, NodeDeletionActuator
 from kube.autoscaler.provider import CloudProvider
-from kube.autoscaler.scale_down import ScaleDownPlanner, pods_to_move
+from kube.autoscaler.scale_down import ScaleDownPlanner, is_long_terminating, pods_to_move
 from kube.autoscaler.snapshot import Snapshot
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL
@@ -28,6 +28,7 @@ from kube.kubelet.simulated.node_groups import (
     NodeGroup,
     find_node_group,
 )
+from kube.kubelet.simulated.node_templates import model_groups_on_adopted_nodes
 
 SCAN_QUEUE_KEY: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
@@ -72,7 +73,6 @@ class ClusterAutoscaler:
         self._environment = environment
         self._provider = provider
         self._all_groups = groups
-        self._groups = [group for group in groups if group.max is not None]
         self._options = options = options or AutoscalerOptions()
         listers = environment.listers
         self._snapshot = Snapshot(listers.lister, environment.rest, **profiles)
@@ -85,6 +85,10 @@ class ClusterAutoscaler:
         """The UIDs of the pods that already received a NotTriggerScaleUp event."""
         self._has_changed = self._is_scanning = False
         self._is_healthy = True
+
+    @property
+    def _groups(self) -> list[NodeGroup]:
+        return [group for group in self._all_groups if group.max is not None]
 
     def watches(self) -> Sequence[Watch[Any]]:
         others = (Watch[Any](kind, self._schedule_scan) for kind in _KINDS_USED_IN_SIMULATION)
@@ -121,13 +125,16 @@ class ClusterAutoscaler:
         return Result(SCAN_INTERVAL if self._is_scanning else None)
 
     async def _run_autoscaling_pass(self) -> bool:
-        """Scales the node groups up and down once. Returns whether pods are waiting for a node."""
+        """Scales the node groups up and down once. Returns whether time alone may change the outcome, because
+        pods are waiting for a node or are about to count as long terminating.
+        """
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
             if self._environment.monotonic() - each.since > MAX_NODE_PROVISION_SECONDS:
                 await self._actuator.delete_node(name)
         starting = {name: each.node for name, each in upcoming.items()}
         await snapshot.update()
+        self._all_groups = model_groups_on_adopted_nodes(self._all_groups, snapshot.nodes())
         members = self._nodes_by_group(starting)
         if not self._check_enough_nodes_ready(starting):
             self._planner.unneeded = {}
@@ -140,7 +147,10 @@ class ClusterAutoscaler:
             if not await self._scale_up(members, await scale_up.filter_out_schedulable(snapshot, pods)):
                 self._restore_minimum_group_sizes(members)
             await self._scale_down(members, starting)
-        return bool(pods)
+        now = self._environment.now()
+        return bool(pods) or any(
+            pod.metadata.deletion_timestamp and not is_long_terminating(pod, now) for pod in snapshot.pods()
+        )
 
     def _nodes_by_group(self, starting: Mapping[str, Node]) -> Members:
         members: dict[str, list[Node]] = {group.name: [] for group in self._groups}

@@ -3,13 +3,15 @@ does no I/O.
 """
 
 from collections.abc import Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from kube.api.resources import Resource, build_builtin_resource_table
+from kube.apimachinery.meta.v1 import ObjectMeta
 
 T = TypeVar("T")
 
 _MAX_NAMES_PER_NOTE: Final = 10
+_MAX_PATH_LENGTH: Final = 80
 
 
 class DumpInventory:
@@ -17,6 +19,8 @@ class DumpInventory:
         self.table = build_builtin_resource_table()
         self.stored: dict[bytes, tuple[Resource, Any]] = {}
         """Maps each storage key to the object's resource and the object."""
+        self.unread: dict[str, None] = {}
+        """See ``DumpGaps.unread``."""
         self._notes: dict[str, dict[str, None]] = {}
 
     def put(self, obj: Any) -> None:
@@ -27,9 +31,11 @@ class DumpInventory:
     def remove(self, obj: Any) -> None:
         del self.stored[self._storage_key(obj)]
 
-    def __contains__(self, obj: Any) -> bool:
-        """Whether there is an object with the same kind and name."""
-        return self._storage_key(obj) in self.stored
+    def get(self, kind: type[T], namespace: str, name: str) -> T | None:
+        """Returns the object of a built-in kind, or None if the dump lacks it."""
+        build: Any = kind
+        found = self.stored.get(self._storage_key(build(metadata=ObjectMeta(name=name, namespace=namespace))))
+        return None if found is None else cast("T", found[1])
 
     def all(self) -> list[Any]:
         return [obj for _, obj in self.stored.values()]
@@ -40,6 +46,11 @@ class DumpInventory:
     def add_user_note(self, sentence: str, name: str) -> None:
         """Records a note for the user about the named object. Notes with the same sentence are merged."""
         self._notes.setdefault(sentence, {})[name] = None
+
+    def add_file_note(self, sentence: str, path: str) -> None:
+        """Records a note about a file of the dump. Of a long path, it keeps the end."""
+        is_long = len(path) > _MAX_PATH_LENGTH and path.count("/") > 2
+        self.add_user_note(sentence, "/".join(("…", *path.split("/")[-2:])) if is_long else path)
 
     def format_notes(self) -> Iterator[str]:
         for sentence, found in self._notes.items():

@@ -11,13 +11,16 @@ from kube.simulation.scenario.reporting import charts, verdict
 from kube.simulation.scenario.reporting.charts import ChartScale, Series
 from kube.simulation.scenario.reporting.report_style import STYLE
 from kube.simulation.scenario.reporting.summary import (
+    MAX_TEXT_ROWS,
     WORKLOAD_HEADINGS,
     build_comparison_table,
     describe_non_availability_problems,
     format_key_figures,
     format_title,
     format_workload_table_row,
+    select_eventful_workloads,
 )
+from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_number,
@@ -30,6 +33,9 @@ from kube.simulation.scenario.result import Outage, Result
 GENERATOR_META_TAG: Final = '<meta name="generator" content="kube simulate">'
 """Identifies an HTML file as a generated report."""
 _MAX_ROWS: Final = 200
+_MAX_OPEN_NOTES: Final = 3
+_MAX_LINES: Final = 6
+"""The most series in a chart of workloads. The style sheet has this many colors."""
 
 
 class _ChartSpec(Struct, frozen=True):
@@ -41,6 +47,11 @@ class _ChartSpec(Struct, frozen=True):
     draw: Callable[[Series, ChartScale], str]
     text: Callable[[float], str]
     """Formats a y-axis value."""
+
+
+def _select_longest_waits(result: Result) -> Series:
+    longest = sorted(result.wait, key=lambda name: -max(result.wait[name], default=0))[:_MAX_LINES]
+    return {name: values for name, values in result.wait.items() if name in longest}
 
 
 _CHARTS: Final = (
@@ -57,7 +68,7 @@ _CHARTS: Final = (
     _ChartSpec(
         "Waiting time",
         "of 95% of the pods, by the time of their creation",
-        lambda result: result.wait,
+        _select_longest_waits,
         charts.draw_line_chart,
         format_duration,
     ),
@@ -107,11 +118,22 @@ def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
         yield f'<section class="columns"><figure><h2>Comparison</h2>{_render_table(*build_comparison_table(results))}</figure></section>'
     if any(result.availability for result in results):
         yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_replica_table(result, results))}</section>'
-    yield from _render_charts(_CHARTS[:2], results)
+    loaded = dict.fromkeys(each.name for result in results for each in result.load)
+    yield from _render_charts([*map(_build_load_chart, loaded), *_CHARTS[:2]], results)
     yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_node_heatmap(result, results))}</section>'
     yield from _render_charts(_CHARTS[2:], results)
     yield f'<section class="columns one">{_render_workload_table(results)}</section>'
     yield f'<section class="columns">{_render_div_per_result(results, _render_scenario_source)}</section>'
+
+
+def _build_load_chart(name: str) -> _ChartSpec:
+    def series(result: Result) -> Series:
+        found = [each for each in result.load if each.name == name]
+        return {"capacity of the ready pods": found[0].capacity, "load": found[0].load} if found else {}
+
+    return _ChartSpec(
+        "Load against capacity", f"of {escape(name)}, in CPUs", series, charts.draw_line_chart, format_rate
+    )
 
 
 def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> Iterator[str]:
@@ -139,17 +161,25 @@ def _render_verdict(result: Result) -> str:
         f'<p><b class="{each.outcome}">{each.outcome}</b> {escape(f"{each.what}: {each.detail}")}</p>'
         for each in result.expectations
     ]
-    notes = f"<h2>What the model leaves out</h2>{_render_paragraphs(result.notes)}" if result.notes else ""
+    notes = (
+        f"<details{' open' * (len(result.notes) <= _MAX_OPEN_NOTES)}><summary>What the model leaves out</summary>"
+        f"{_render_paragraphs(result.notes)}</details>"
+    ) * bool(result.notes)
     return (
-        f'<figure class="verdict {"fails" if verdict.describe_problems(result) else "holds"}">'
+        f'<figure class="verdict {result.outcome}">'
         f"<h3>{escape(verdict.format_headline(result))}</h3>{''.join(checks)}"
-        f"{_render_paragraphs(verdict.describe_steps(result))}<div>{notes}</div></figure>"
+        f"{_render_paragraphs([*verdict.describe_steps(result), *describe_unchecked(result.ledger)])}<div>{notes}</div></figure>"
     )
 
 
 def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     """Renders each workload's ready replicas as a sparkline, and lists why replicas were unavailable."""
-    named, rows = verdict.sort_workloads_by_severity(result), []
+    named, grouped = verdict.group_expected_gaps(verdict.sort_workloads_by_severity(result))
+    calm = [name for name, each in named if not each.gaps]
+    if len(calm) > MAX_TEXT_ROWS:
+        named = [(name, each) for name, each in named if each.gaps]
+        grouped.append(f"{len(calm):,} workloads kept all their replicas ready.")
+    rows = []
     for name, each in named[:_MAX_ROWS]:
         top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
         chart = charts.draw_replica_sparkline(
@@ -164,7 +194,7 @@ def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     return (
         "<figure><h2>Replicas</h2><p>ready against desired</p>"
         f"<table>{_render_table_row('th', (*verdict.HEADINGS, 'over time'))}{''.join(rows)}</table>"
-        f"{_render_paragraphs([*more, *verdict.describe_availability_gaps(named[:_MAX_ROWS])])}</figure>"
+        f"{_render_paragraphs([*more, *grouped, *verdict.describe_availability_gaps(named[:_MAX_ROWS])])}</figure>"
     )
 
 
@@ -213,7 +243,9 @@ def _render_workload_table(results: Sequence[Result]) -> str:
     """Renders a single table in which each workload's rows from all runs are adjacent."""
     heads: tuple[str, ...] = WORKLOAD_HEADINGS
     rows: list[tuple[str, ...]] = []
-    for name in dict.fromkeys([each.name for result in results for each in result.workloads]):
+    for name in dict.fromkeys(
+        [each.name for result in results for each in select_eventful_workloads(result)[:_MAX_ROWS]]
+    ):
         for result in results:
             cells = [format_workload_table_row(each) for each in result.workloads if each.name == name]
             rows += cells if len(results) == 1 else [(first, result.name, *rest) for first, *rest in cells]

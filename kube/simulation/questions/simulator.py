@@ -1,0 +1,71 @@
+"""Runs the scenarios of a question on copies of one cluster, and saves them."""
+
+import os
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from math import ceil
+from pathlib import Path
+from typing import Any, Final
+
+import yaml
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kube.api.types.core_v1 import Node
+from kube.apimachinery.config_files import ConfigurationError
+from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario_from_bytes
+from kube.simulation.scenario.inputs.origin import SourceCluster
+from kube.simulation.scenario.ledger import CLUSTER, Omission
+from kube.simulation.scenario.run import Inspect, Report, ScenarioRun, run_trial_in_virtual_time
+from kube.simulation.scenario.trial import Trial
+
+_MAX_DRAIN_SECONDS: Final = 1500
+"""The simulated seconds allowed for draining one node, including the waits for replacement pods."""
+_GENERATED_FILE_HEADER: Final = "# Written by kube simulate.\n"
+
+
+class Simulator(Struct, frozen=True, kw_only=True):
+    origin: SourceCluster
+    dump: Path
+    folder: Path
+    """Where the scenarios are saved."""
+    common: Mapping[str, Any] = {}
+    """Fields that every scenario gets, such as ``seed``."""
+    accepted: Collection[str] = ()
+    denied: Sequence[str] | None = None
+    """For a running cluster, the resources that the user may not list. Its dump is otherwise complete."""
+    progress: Callable[[LoadedScenario], AbstractContextManager[Report | None]] = lambda _: nullcontext()
+
+    def run(
+        self, name: str, fields: Mapping[str, Any], *, settle: float = 0, inspect: Inspect | None = None
+    ) -> Trial:
+        """Runs a scenario, given the fields of its file. Without a ``duration``, it ends ``settle`` seconds after
+        its last step. Raises ConfigurationError.
+        """
+        longest = _MAX_DRAIN_SECONDS * len(self.origin.objects_of_kind(Node)) + settle
+        path = self.save(name, {"duration": longest, **fields})
+        loaded = load_scenario_from_bytes(path.read_bytes(), path, self.origin)
+        with self.progress(loaded) as report:
+            run = ScenarioRun(
+                loaded, None, report, settle=None if "duration" in fields else settle, inspect=inspect
+            )
+            trial = run_trial_in_virtual_time(run)
+        self.save(name, {**fields, "duration": ceil(trial.result.simulated)})
+        if self.denied is None:
+            return trial
+        why = f"you may not list {', '.join(self.denied)}"
+        return replace(trial, omissions=[(CLUSTER, Omission("unread", why))] if self.denied else [])
+
+    def save(self, name: str, fields: Mapping[str, Any]) -> Path:
+        path = self.folder / f"{name}.yaml"
+        refuse_to_overwrite_user_file(path, _GENERATED_FILE_HEADER.encode())
+        tree = {"from": os.path.relpath(self.dump.resolve(), self.folder.resolve()), **self.common, **fields}
+        text = yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)
+        path.write_bytes(f"{_GENERATED_FILE_HEADER}{text}".encode())
+        return path
+
+
+def refuse_to_overwrite_user_file(path: Path, beginning: bytes) -> None:
+    """Raises ConfigurationError if ``path`` exists and was not written by an earlier run of this command."""
+    if path.exists() and not path.read_bytes().startswith(beginning):
+        raise ConfigurationError(f"{path} exists already: name another folder with --write-scenario")
