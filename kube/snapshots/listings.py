@@ -28,7 +28,9 @@ KINDS_THAT_PLACE_PODS: Final = frozenset(
         *("LimitRange", "PersistentVolume", "PersistentVolumeClaim", "PodDisruptionBudget", "ResourceQuota"),
     )
 )
-_END_OF_LIST: Final = re.compile(r"^kind: List[ \t]*\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
+_END_OF_LIST: Final = re.compile(
+    r"^kind: List[ \t]*\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE
+)
 """Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
 _CLOSING_LINE: Final = re.compile(r"^Cluster info dumped to .*", re.MULTILINE)
 _REDACTED_VALUE: Final = re.compile(

@@ -175,12 +175,14 @@ def test_a_module_that_has_moved_still_runs_as_a_program(module: str) -> None:
 
 async def test_renamed_methods_and_arguments_keep_their_earlier_names() -> None:
     from kube import Cluster, Informer
-    from kube.actors import ActorSystem, Backoff
+    from kube.actors import ActorSystem, Backoff, Environment
     from kube.simulation import Uniform
     from kube.types import SeededRandom
 
     rng = SeededRandom(1)
     assert ActorSystem(chance=rng).chance is ActorSystem(rng=rng).rng is rng
+    others = dict.fromkeys(name for name in Environment.__struct_fields__ if name != "rng")
+    assert Environment(chance=rng, **others).chance is Environment(rng=rng, **others).rng is rng
     assert Uniform(0, 1).draw(chance=SeededRandom(2)) == Uniform(0, 1).draw(SeededRandom(2))
     assert Backoff(1, 9, jitter=1).delay(1, chance=SeededRandom(2)) == Backoff(1, 9, jitter=1).delay(
         1, SeededRandom(2)

@@ -122,7 +122,7 @@ def _unpickle_struct(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
 
 def non_default_fields(struct: Any) -> Iterator[tuple[str, Any]]:
     """Yields the name and value of each Struct attribute that differs from its default."""
-    for name, default in _list_defaults(type(struct)):
+    for name, default in _list_defaults(struct.__class__):
         if (value := getattr(struct, name)) != default:
             yield name, value
 

@@ -6,10 +6,10 @@ with a work queue.
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, overload
 
-from msgspec import Struct, field
+from msgspec import Struct, StructMeta, field
 
 from kube.apimachinery.errors import ignoring_errors, is_not_found
-from kube.base.aliases import build_renamed_getattr
+from kube.base.aliases import accept_chance_as_rng, build_renamed_getattr
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
@@ -96,7 +96,14 @@ class Listers(Protocol):
         """Returns the cache of a kind that is given as a (group, version, plural) tuple."""
 
 
-class Environment(Struct, frozen=True, kw_only=True):
+class _AcceptsChance(StructMeta):
+    """Lets a constructor take ``rng`` under its name in earlier releases."""
+
+    if not TYPE_CHECKING:
+        __call__ = accept_chance_as_rng(StructMeta.__call__)
+
+
+class Environment(Struct, metaclass=_AcceptsChance, frozen=True, kw_only=True):
     """The dependencies that a ``ControllerManager`` passes to a controller."""
 
     client: TypedClient
