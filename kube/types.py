@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from kube.sdk.objects import Object, Source, Target
     from kube.sdk.pods.streams import PodStreams
     from kube.sdk.reconciler import Reconcile, WatchPredicate
-    from kube.shake.core.judge import Difference
+    from kube.shake.core.differences import Difference, DifferenceKey
     from kube.simulation.scenario.inputs.files import LoadedScenario
     from kube.simulation.scenario.measuring.collector import PodStage
     from kube.simulation.scenario.result import (
@@ -106,7 +106,8 @@ else:
         "Configuration": "kube.cluster.config",
         "Connection": "kube.client.kubeconfig.connection",
         "CrdOptions": "kube.client.classes.model",
-        "Difference": "kube.shake.core.judge",
+        "Difference": "kube.shake.core.differences",
+        "DifferenceKey": "kube.shake.core.differences",
         "DrainImpact": "kube.simulation.scenario.result",
         "Duration": "kube.apimachinery.time",
         "EventRecorder": "kube.client.events",
@@ -204,6 +205,7 @@ __all__ = [
     "Connection",
     "CrdOptions",
     "Difference",
+    "DifferenceKey",
     "DrainImpact",
     "Duration",
     "EventRecorder",

@@ -18,20 +18,18 @@ from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
+from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.judge import (
-    Difference,
     find_differences,
     find_differences_before_fault,
     find_new_differences_after_fault,
     find_new_rbac_denials,
     truncate_baselines_to_checkpoint,
 )
-from kube.shake.core.machine import HIDDEN_STATE_TIMEOUT_MESSAGE
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import (
-    AFTER_REVERT_PREFIX,
     HISTORY_PATTERNS,
     SpecChangeTestRuns,
     UpdateVersusCreateComparer,
@@ -198,7 +196,7 @@ class FaultTrialRunner:
         self,
         faults: Sequence[PlannedFault],
         deadline: float,
-        patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
+        patient: Awaitable[tuple[ShakeSetupError | None, RecordedRun]] | None = None,
     ) -> None:
         """Runs and evaluates the fault injection trials.
 
@@ -279,15 +277,15 @@ class FaultTrialRunner:
         begin = now()
         fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
-            verdict = await self._evaluate_trial(fault, await self._run_spec_change_experiment(fault))
-            edit, is_back = (
-                RevertibleSampleEdit(self._samples.changes[fault.target]),
-                verdict[1].startswith(AFTER_REVERT_PREFIX),
-            )
+            experiment = await self._run_spec_change_experiment(fault)
+            verdict = await self._evaluate_trial(fault, experiment)
+            found = self._new_comparer().find_differences([experiment])
+            edit = RevertibleSampleEdit(self._samples.changes[fault.target])
+            is_back = bool(found) and found[0].key.step == "revert"
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
         elif fault.action == "hide":
             async with self._open_trial(fault) as trial:
-                fault = replace(fault, is_brief=(await trial.run()).failure == HIDDEN_STATE_TIMEOUT_MESSAGE)
+                fault = replace(fault, is_brief=(await trial.run()).failure == "test-gives-up")
         async with self._open_trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
@@ -375,7 +373,7 @@ class FaultTrialRunner:
         self._run_seconds = now() - begin
         if run.refusals:
             self._refused = run
-        if run.failure:
+        if error is not None:
             raise error
         self._baseline_runs.append(run)
 
@@ -432,15 +430,15 @@ class FaultTrialRunner:
         _, run = await self._run_test_retrying_on_lost_lease(fault, test, is_patient=is_patient)
         return (
             await self._run_trial(replace(fault, is_brief=True))
-            if fault and run.failure == HIDDEN_STATE_TIMEOUT_MESSAGE
+            if fault and run.failure == "test-gives-up"
             else run
         )
 
     async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
-    ) -> tuple[ShakeSetupError, RecordedRun]:
+    ) -> tuple[ShakeSetupError | None, RecordedRun]:
         """Runs the test, and returns (error, run). The error is for the caller to raise if a fault-free run
-        failed. It is built even for a run that succeeded.
+        failed.
         """
         # Retry if the operator lost its Lease, which can happen when the host stalls.
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
@@ -460,11 +458,14 @@ class FaultTrialRunner:
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
 
+    def _new_comparer(self) -> UpdateVersusCreateComparer:
+        return UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
+
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
         """Returns the verdict of a trial that changes the spec of a sample custom resource."""
-        oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
+        oracles = self._new_comparer()
         if found := oracles.find_differences([first]):
             if self._get_matching_finding(found) is not None:
                 return self._record_finding(fault, first.changed, found)
@@ -543,12 +544,12 @@ class FaultTrialRunner:
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
     def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
-        earlier = {each.what for each in self._find_differences_after_fault(first)}
-        return [each for each in self._find_differences_after_fault(second) if each.what in earlier]
+        earlier = {each.key for each in self._find_differences_after_fault(first)}
+        return [each for each in self._find_differences_after_fault(second) if each.key in earlier]
 
     def _get_matching_finding(self, found: Sequence[Difference]) -> Finding | None:
-        whats = {each.what for each in found}
-        same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
+        keys = {each.key for each in found}
+        same = (each for each in self.result.findings if {one.key for one in each.differences} == keys)
         return next(same, None)
 
     def _record_finding(
@@ -571,7 +572,7 @@ class FaultTrialRunner:
 
 def _fault_not_triggered_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
     if run.failure:
-        return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
+        return "not reached", f"before the fault, {new_difference(run.failure).what}: {run.failure_detail}"
     return "not reached", fault.never_triggered_reason
 
 

@@ -21,11 +21,10 @@ from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.controllers.nodeipam import default_cluster_cidr
+from kube.shake.core.differences import new_difference
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
 from kube.shake.core.machine import (
-    NEVER_SETTLES_MESSAGE,
-    TEST_FAILS,
     OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
@@ -36,7 +35,7 @@ from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_seconds, slowest_operator_timing
 from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
-from kube.shake.core.records import ObjectRef, RecordedRun
+from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
 from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
@@ -325,13 +324,13 @@ class FaultInjectionTrial:
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)
 
     def _describe_failure(self, error: RunFailedError) -> str:
-        if error.failure == NEVER_SETTLES_MESSAGE:
+        if error.failure == "never-settles":
             latest = [write for write in self._injection.writes if write.changed][-20:]
             counts = Counter(
                 f"{each.verb} {each.ref} {', '.join(each.fields[:3])}".strip() for each in latest
             )
             return "; ".join(each for each, _ in counts.most_common(2))
-        if error.failure == TEST_FAILS and not callable(self._settings.test):
+        if error.failure == "test-fails" and not callable(self._settings.test):
             return "; ".join([error.detail, *self.test.read_output_tail().strip().splitlines()[-1:]])
         return error.detail
 
@@ -378,7 +377,7 @@ class FaultInjectionTrial:
                 found.append((ref, head.metadata, stored))
         return found
 
-    async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
+    async def _capture_recorded_run(self, failure: RunFailure | None = None, detail: str = "") -> RecordedRun:
         tap, objects = self._tap, await self._list_stored_objects()
         return RecordedRun(
             writes=tuple(self._injection.writes),
@@ -406,11 +405,13 @@ class FaultInjectionTrial:
     def _redact_secrets(self, text: str) -> str:
         return redact(text, self._tap.secrets.union(*(run.secrets for run in self._baseline_runs)))
 
-    def build_baseline_failure_error(self, run: RecordedRun) -> ShakeSetupError:
-        """Builds the error for a failed baseline run."""
+    def build_baseline_failure_error(self, run: RecordedRun) -> ShakeSetupError | None:
+        """Builds the error for a baseline run, or returns None if it has not failed."""
+        if run.failure is None:
+            return None
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
-            f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == NEVER_SETTLES_MESSAGE)}"
+            f"{new_difference(run.failure).what}, even without faults: {run.failure_detail}{remedy * (run.failure == 'never-settles')}"
             + format_section(
                 "The test's output",
                 self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],

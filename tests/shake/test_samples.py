@@ -199,6 +199,23 @@ def test_an_operator_may_record_history_in_an_annotation_of_the_sample(kinds: st
     assert [each.verdict for each in result.outcomes] == [verdict], format_report(result)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("odd_run", [2, 4], ids=["the first trial", "the second trial"])
+def test_a_finding_of_a_change_has_only_the_differences_of_both_trials(odd_run: int) -> None:
+    starts = count()
+
+    class MoodyShops(Shops):
+        async def __call__(self, client: Client) -> None:
+            data = {"odd": str(next(starts) == odd_run)}
+            await client.create(
+                {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "mood"}, "data": data}
+            )
+            await super().__call__(client)
+
+    (finding,) = shaken(MoodyShops("never switches off"), only="change:* spec.public to false").findings
+    assert [each.key.kind for each in finding.differences] == ["Secret"]
+
+
 class ShopsWithServers(Shops):
     """Always logs that it can't reach ``host``. It needs that host to change the replicas or the currency, but
     only the currency has an error of its own.

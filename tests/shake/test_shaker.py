@@ -108,6 +108,17 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("odd_run", [2, 3], ids=["the first trial", "the second trial"])
+def test_a_finding_has_only_the_differences_of_both_trials(odd_run: int) -> None:
+    numbers = itertools.count()
+
+    async def moody(client: Client) -> None:
+        await put(client, "mood", odd=str(next(numbers) == odd_run))
+
+    assert found(shaken(careless, moody, only=KILL)) == ["ConfigMap default/second is missing"]
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("is_careless", [True, False])
 def test_a_difference_before_the_fault_does_not_end_the_trial(is_careless: bool) -> None:
     numbers = itertools.count()

@@ -4,14 +4,12 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from msgspec import Struct
-
+from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.masks import Fields, Path, VolatileFieldMasks, format_path
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.why.secrets import REDACTED_PLACEHOLDER, redact
 
-_DIFFERS: Final = " differs in "
 _DELETING: Final = (".metadata", ".deletionTimestamp")
 _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
 _SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
@@ -22,25 +20,10 @@ store a copy of the Secret's data there.
 State = dict[ObjectRef, list[Fields]]
 
 
-class Difference(Struct, frozen=True):
-    """One way in which a trial's outcome differs from the runs without faults."""
-
-    what: str
-    """A description of the difference. The wording is the same each time the same bug occurs."""
-    detail: str = ""
-    """The values that differ, which may vary between occurrences."""
-
-    @property
-    def ignore_pattern(self) -> str:
-        """The ``--ignore`` pattern that excludes this field, or "" if the difference is not in a field."""
-        ref, _, field = self.what.partition(_DIFFERS)
-        return f"{ref.partition(' ')[0]}:{field}" if field else ""
-
-
 def find_differences(
     learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
-    failure = [Difference(trial.failure, trial.failure_detail)] if trial.failure else []
+    failure = [new_difference(trial.failure, detail=trial.failure_detail)] if trial.failure else []
     states = find_cluster_state_differences(learned, trial, masks)
     return [
         *find_new_rbac_denials(learned, trial),
@@ -54,7 +37,7 @@ def find_differences(
 def find_new_rbac_denials(learned: Sequence[RecordedRun], trial: RecordedRun) -> list[Difference]:
     """Returns the RBAC denials that occur only in the trial. Denials in the baseline runs are reported separately."""
     new = trial.refusals.difference(*(run.refusals for run in learned))
-    return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
+    return [new_difference("rbac", subject=each) for each in sorted(new)]
 
 
 def find_differences_before_fault(
@@ -63,14 +46,14 @@ def find_differences_before_fault(
     """Returns the differences at checkpoints before the fault was injected, which the fault can't have caused."""
     comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
     early = [each for each in comparable if each.fault_at is None]
-    return [*{each.what: each for run in early for each in find_differences(learned, run, masks)}.values()]
+    return [*{each.key: each for run in early for each in find_differences(learned, run, masks)}.values()]
 
 
 def find_new_differences_after_fault(
     learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
-    earlier = {each.what for each in find_differences_before_fault(learned, trial, masks)}
-    return [each for each in find_differences(learned, trial, masks) if each.what not in earlier]
+    earlier = {each.key for each in find_differences_before_fault(learned, trial, masks)}
+    return [each for each in find_differences(learned, trial, masks) if each.key not in earlier]
 
 
 def truncate_baselines_to_checkpoint(
@@ -115,11 +98,11 @@ def find_cluster_state_differences(
         counts = f"there are {len(found)} instead of {most}" if found and most else ""
         if deleting and not any(_DELETING in fields for each in expected for fields in each):
             finalizers = ", ".join(deleting[0].get(_FINALIZERS, ["none"]))
-            of_objects.append(Difference(f"{ref} is stuck in deletion", f"its finalizers: {finalizers}"))
+            of_objects.append(new_difference("stuck", ref, detail=f"its finalizers: {finalizers}"))
         elif len(found) < fewest:
-            of_objects.append(Difference(f"{ref} is missing", counts))
+            of_objects.append(new_difference("missing", ref, detail=counts))
         elif len(found) > most:
-            of_objects.append(Difference(f"{ref} is left over", counts))
+            of_objects.append(new_difference("left-over", ref, detail=counts))
         elif fewest == most:
             histories = {
                 path for each in (*expected, found) for one in each for path in _condition_history_paths(one)
@@ -171,7 +154,8 @@ def _field_differences(
                 REDACTED_PLACEHOLDER if is_secret and each else _format_values_redacted(each, secrets)
                 for each in (value, values[0])
             )
-            yield Difference(f"{ref}{_DIFFERS}{format_path(path)}", f"{actual} instead of {usual}")
+            detail = f"{actual} instead of {usual}"
+            yield new_difference("field", ref, format_path(path), detail=detail, is_extra_field=not values[0])
 
 
 def _format_values_redacted(values: Sequence[str], secrets: Collection[str]) -> str:
@@ -228,8 +212,8 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     for ref in sorted((recreated | deleted) - retried):
         # Skip Endpoints: they are deleted along with their Service, although they have no owner reference.
         if not ref.has_generated_name and ref.kind != "Endpoints":
-            what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
-            yield Difference(f"{ref} {what}", "without faults it is left alone")
+            type_ = "recreated" if ref in recreated else "deleted"
+            yield new_difference(type_, ref, detail="without faults it is left alone")
 
 
 def _deleted_repeatedly(run: RecordedRun) -> Iterator[ObjectRef]:
@@ -259,7 +243,7 @@ def _find_skipped_cleanup(learned: Sequence[RecordedRun], trial: RecordedRun) ->
     deleted = {write.ref for write in trial.writes if write.is_deletion and write.changed}
     for ref in sorted(recreated - deleted):
         if not ref.has_generated_name:
-            yield Difference(f"{ref} was not deleted", "without faults a finalizer deletes it")
+            yield new_difference("not-deleted", ref, detail="without faults a finalizer deletes it")
 
 
 def _deleted_by_finalizers(run: RecordedRun) -> set[ObjectRef]:

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.shake.core.injection import FaultInjectionState, FaultStage
-from kube.shake.core.records import OperatorTiming
+from kube.shake.core.records import OperatorTiming, RunFailure
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
 """The cluster counts as settled after a quiet period without writes. That period lasts this many ticks."""
@@ -50,13 +50,6 @@ in each period.
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
 """If objects change more often than this in one test run, the run is assumed to be in an endless loop."""
-_TEST_TIMEOUT_MESSAGE: Final = "the test does not end"
-NEVER_SETTLES_MESSAGE: Final = "the cluster never settles"
-TEST_FAILS: Final = "the test fails"
-HIDDEN_STATE_TIMEOUT_MESSAGE: Final = "the test gives up while a state is hidden"
-"""The test failed after watch events were hidden from the operator for a long time. That may be a mere
-timeout, so the test is rerun with a shorter delay.
-"""
 
 
 class TrialPhase(Enum):
@@ -131,9 +124,9 @@ class OperatorAndTestStatus(Struct, frozen=True, kw_only=True):
 
 
 class RunFailedError(Exception):
-    def __init__(self, failure: str, detail: str = "") -> None:
+    def __init__(self, failure: RunFailure, detail: str = "") -> None:
         super().__init__(failure, detail)
-        self.failure = failure
+        self.failure: RunFailure = failure
         self.detail = detail
 
 
@@ -192,7 +185,7 @@ class TrialStateMachine:
             is_settling = self.phase in (TrialPhase.WARMING_UP, TrialPhase.SETTLING)
             deadline = self._deadline + self._longest_timers + _EXTRA_SETTLING_PERIODS * self._period
             if changes > _MAX_CHANGES or (is_settling and self._now >= deadline):
-                raise RunFailedError(NEVER_SETTLES_MESSAGE)
+                raise RunFailedError("never-settles")
 
     def record_baseline_comparison(
         self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0, is_backing_off: bool = False
@@ -256,9 +249,7 @@ class TrialStateMachine:
 
     def _finish_testing_phase(self, seen: OperatorAndTestStatus) -> TrialCommand | None:
         if seen.test_ending and not seen.is_at_checkpoint:
-            raise RunFailedError(
-                HIDDEN_STATE_TIMEOUT_MESSAGE if self._has_hidden_long else TEST_FAILS, seen.test_ending
-            )
+            raise RunFailedError("test-gives-up" if self._has_hidden_long else "test-fails", seen.test_ending)
         self._test_seconds_left = self._deadline - self._now
         self._enter_phase(TrialPhase.SETTLING, self._timeout)
         self.has_passed = not seen.is_at_checkpoint
@@ -290,18 +281,16 @@ class TrialStateMachine:
     def _check_timeouts(self) -> None:
         if self.phase is TrialPhase.CONNECTING and self._now >= self._deadline:
             remedy = "it must use the kubeconfig that $KUBECONFIG names"
-            raise RunFailedError(
-                "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
-            )
+            raise RunFailedError("no-connection", f"no request in {self._timeout:g} s; {remedy}")
         if (
             self.phase is TrialPhase.TESTING
             and self._quiet_seconds >= self._timeout
             and self._paused_since is None
         ):
-            raise RunFailedError(_TEST_TIMEOUT_MESSAGE, f"nothing has changed for {self._timeout:.0f} s")
+            raise RunFailedError("test-hangs", f"nothing has changed for {self._timeout:.0f} s")
         if self.phase is TrialPhase.TESTING and self._now >= self._deadline:
             raise RunFailedError(
-                _TEST_TIMEOUT_MESSAGE,
+                "test-hangs",
                 f"it was stopped after {_TEST_TIMEOUT_MULTIPLIER * self._timeout:.0f} s",
             )
 
@@ -333,7 +322,7 @@ class TrialStateMachine:
         """
         self._restarts += 1
         if self._injection.began_at is None or self._restarts > _MAX_RESTARTS:
-            raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
+            raise RunFailedError("operator-ends", ending or "it must keep running, in the foreground")
         return self._restart_operator()
 
     def _end_fault_if_due(self, seen: OperatorAndTestStatus) -> TrialCommand | None:

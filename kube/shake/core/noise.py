@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable
 from itertools import combinations
 
-from kube.shake.core.judge import Difference
+from kube.shake.core.differences import Difference, DifferenceKey
 from kube.shake.core.plan import PlannedFault
 from kube.shake.core.report import format_count
 
@@ -17,20 +17,20 @@ class NoisyFieldDetector:
         """Maps a field to the injected faults after which it had an unexpected value. The key is the
         ``--ignore`` pattern for that field.
         """
-        self._early: set[Difference] = set()
+        self._early: set[DifferenceKey] = set()
 
     def add(self, fault: PlannedFault, found: Iterable[Difference]) -> None:
         for each in found:
-            self._faults.setdefault(each.ignore_pattern, set()).add(fault)
+            self._faults.setdefault(_build_ignore_pattern(each.key), set()).add(fault)
 
     def add_pre_fault_differences(self, found: Iterable[Difference]) -> bool:
         """Records differences seen before a fault was injected. Returns whether any of them is new."""
-        new = {Difference(each.what) for each in found} - self._early
+        new = {each.key for each in found} - self._early
         self._early |= new
         return bool(new)
 
     def suggest_ignores(self) -> list[str]:
-        places = {each.ignore_pattern: "before the fault of a trial" for each in self._early}
+        places = {_build_ignore_pattern(each): "before the fault of a trial" for each in self._early}
         for pattern, faults in self._faults.items():
             if any(_are_faults_unrelated(*pair) for pair in combinations(faults, 2)):
                 places[pattern] = f"in {format_count(len(faults), 'trial')} with unrelated faults"
@@ -39,6 +39,11 @@ class NoisyFieldDetector:
             for pattern, place in sorted(places.items())
             if pattern
         ]
+
+
+def _build_ignore_pattern(key: DifferenceKey) -> str:
+    """Returns the ``--ignore`` pattern that excludes the field, or "" if the difference is not in a field."""
+    return f"{key.kind}:{key.subject}" if key.type == "field" else ""
 
 
 def _are_faults_unrelated(one: PlannedFault, other: PlannedFault) -> bool:

@@ -13,8 +13,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.shake.core.connections import find_failed_connections
+from kube.shake.core.differences import (
+    Difference,
+    DifferenceKey,
+    describe_difference,
+    get_object_ref,
+    is_below_field,
+    new_difference,
+)
 from kube.shake.core.installation import Json
-from kube.shake.core.judge import Difference, find_cluster_state_differences, find_new_rbac_denials
+from kube.shake.core.judge import find_cluster_state_differences, find_new_rbac_denials
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
@@ -29,14 +37,11 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].message",
 )
 """The objects and fields that record past changes. Comparisons of an update with a creation ignore them."""
-_UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
-AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
     re.IGNORECASE,
 )
-_WORKLOAD_DIFFERENCE_PATTERN: Final = re.compile(r": ((?:StatefulSet|Deployment|DaemonSet) \S+) ")
-_CONDITION_DIFFERENCE_PATTERN: Final = re.compile(r" differs in status\.conditions\[")
+_WORKLOAD_KINDS: Final = ("StatefulSet", "Deployment", "DaemonSet")
 
 
 class SpecChangeTestRuns(Struct, frozen=True, kw_only=True):
@@ -68,7 +73,7 @@ class UpdateVersusCreateComparer:
         self._masks = masks
         self._names = GeneratedNameNormalizer(learned)
         first, *others = learned
-        self._noise = {each.what for run in others for each in self._compare_states([first], run, ())}
+        self._noise = {each.key for run in others for each in self._compare_states([first], run, ())}
 
     def find_differences(
         self, experiments: Sequence[SpecChangeTestRuns], beside: Sequence[SpecChangeTestRuns] = ()
@@ -81,18 +86,16 @@ class UpdateVersusCreateComparer:
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
         ]
-        return [
-            each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
-        ]
+        return [each for each in found[-1] if all(each.key in {one.key for one in other} for other in found)]
 
     def find_obstacle(self, experiment: SpecChangeTestRuns, found: Sequence[Difference]) -> str:
         """Describes what may explain ``found`` without a bug in the operator, or returns ""."""
         changed, fresh = experiment.changed, experiment.fresh
         # Nothing excuses a crash or an RBAC denial.
-        if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
+        if not all(each.key.step for each in found):
             return ""
         # Step 0 changes the spec, and step 1 reverts it. Ignore errors logged after the first difference.
-        step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
+        step = 0 if found[0].key.step == "change" else 1
         before, after = (*changed.checkpoints, changed)[step : step + 2]
         expected = fresh if step == 0 else changed.checkpoints[0]
         if expected is not None and has_other_pods_pending([expected], after):
@@ -122,8 +125,8 @@ class UpdateVersusCreateComparer:
         if not any(sample in each.reconcile_errors for each in unchanged):
             return ""
         steps = pairwise((*changed.checkpoints, changed))
-        for prefix, (before, after) in zip((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX), steps, strict=False):
-            of_step = [each for each in found if each.what.startswith(prefix)]
+        for step, (before, after) in zip(("change", "revert"), steps, strict=False):
+            of_step = [each for each in found if each.key.step == step]
             if sample in after.reconcile_errors and self._is_rollout_missing(
                 of_step, after.writes[len(before.writes) :]
             ):
@@ -133,13 +136,14 @@ class UpdateVersusCreateComparer:
     def _is_rollout_missing(self, found: Sequence[Difference], writes: Sequence[RecordedWrite]) -> bool:
         """Returns whether a workload differs whose spec the operator has not tried to write."""
         updated = {
-            str(self._names.normalize(each.ref))
+            self._names.normalize(each.ref)
             for each in writes
             if each.by == "operator"
             and (not each.fields or any(one.startswith("spec.") for one in each.fields))
         }
-        differing = (_WORKLOAD_DIFFERENCE_PATTERN.search(each.what) for each in found)
-        return any(each and each[1] not in updated for each in differing)
+        return any(
+            each.key.kind in _WORKLOAD_KINDS and get_object_ref(each.key) not in updated for each in found
+        )
 
     def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeTestRuns, every: Sequence[SpecChangeTestRuns]
@@ -149,7 +153,7 @@ class UpdateVersusCreateComparer:
             if run is not None:
                 yield from find_new_rbac_denials(self._learned, run)
                 if run.failure:
-                    yield Difference(run.failure, run.failure_detail)
+                    yield new_difference(run.failure, detail=run.failure_detail)
                     return
         if (
             fresh is not None
@@ -159,15 +163,15 @@ class UpdateVersusCreateComparer:
             expected = [each.fresh for each in every if each.fresh is not None]
             found = [*self._compare_states(expected, changed.checkpoints[1], self._noise)]
             for each in _drop_bookkeeping_annotations(experiment.sample, found):
-                yield Difference(_UNLIKE_FRESH_PREFIX + each.what, each.detail)
+                yield _with_step(each, "change")
         if is_change_reverted(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
             found = [*self._compare_states(before, changed, self._noise)]
             for each in _drop_bookkeeping_annotations(experiment.sample, found):
-                yield Difference(AFTER_REVERT_PREFIX + each.what, each.detail)
+                yield _with_step(each, "revert")
 
     def _compare_states(
-        self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
+        self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[DifferenceKey]
     ) -> Iterator[Difference]:
         """Yields the differences between the ``expected`` and ``reached`` cluster states."""
         name = self._names.normalize
@@ -186,21 +190,24 @@ class UpdateVersusCreateComparer:
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
         ):
             # An extra status condition is not a bug, because operators rarely remove a condition.
-            is_history = _CONDITION_DIFFERENCE_PATTERN.search(each.what) and each.detail.endswith(
-                " instead of nothing"
-            )
-            is_rollout = is_stalled and " differs in status." in each.what
-            if not (is_history or is_rollout or each.what in noise):
+            is_history = each.is_extra_field and is_below_field(each.key, "status.conditions[")
+            is_rollout = is_stalled and is_below_field(each.key, "status.")
+            if not (is_history or is_rollout or each.key in noise):
                 yield each
+
+
+def _with_step(difference: Difference, step: str) -> Difference:
+    key = replace(difference.key, step=step)
+    return replace(difference, what=describe_difference(key), key=key)
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
     """Drops the differences in the annotations of the custom resource ``sample``."""
     # Operators keep past state in annotations, such as the last applied object.
-    prefix = f"{sample} differs in metadata.annotations."
-    suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))
+    own = (each.key for each in found if get_object_ref(each.key) == sample)
+    annotations = {key.subject for key in own if is_below_field(key, "metadata.annotations.")}
     # Also drop differences in the same annotations on other objects.
-    return [each for each in found if not each.what.endswith(suffixes)]
+    return [each for each in found if each.key.subject not in annotations]
 
 
 def _decode_objects(run: RecordedRun, kind: str = "") -> Iterator[Json]:

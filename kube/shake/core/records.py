@@ -5,6 +5,12 @@ from typing import Literal
 from msgspec import Struct
 
 Writer = Literal["operator", "test", "cluster"]
+RunFailure = Literal[
+    "test-fails", "test-hangs", "test-gives-up", "never-settles", "operator-ends", "no-connection"
+]
+"""``test-gives-up`` means that the test failed after watch events were hidden from the operator for a long time.
+That may be a mere timeout, so the test is run again with a shorter delay.
+"""
 
 
 class ObjectRef(Struct, frozen=True, order=True):
@@ -101,8 +107,8 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """Whether the operator sent a list request with ``resourceVersion=0``."""
     fault_at: int | None = None
     """The number of writes before the fault was injected, or None if no fault was injected."""
-    failure: str = ""
-    """Why the run failed, such as ``the test fails``. Empty if the test passed and the cluster settled."""
+    failure: RunFailure | None = None
+    """Why the run failed, or None if the test passed and the cluster settled."""
     failure_detail: str = ""
     reconcile_errors: dict[ObjectRef, str] = {}
     """The latest error for each of the test's objects that the operator keeps failing to reconcile."""

@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from msgspec import Struct, field
 
-from kube.shake.core.judge import Difference
+from kube.shake.core.differences import Difference
 from kube.shake.core.records import RecordedRun, RecordedWrite
 
 _WRITES_BEFORE_FAULT: Final = 4

@@ -45,6 +45,7 @@ if create("first"):
 signal.pause()
 """
 KILL = "kill:create ConfigMap default/first"
+MISSING = {"type": "missing", "kind": "ConfigMap", "namespace": "default", "name": "second"}
 QUICK = ("--nodes=0", "--runs=2", "--jobs=1", "--quiet=100ms", "--patience=1s", "--timeout=5m")
 DAEMON = (
     "(setsid sh -c 'echo $$ >> pids; touch \"$TMPDIR/up\"; exec sleep 600' >/dev/null 2>&1 &); "
@@ -96,7 +97,9 @@ def test_a_finding_and_its_replay(tmp_path: Path) -> None:
             f"[1/1] finding: {KILL} (ConfigMap default/second is missing)\n",
         )
     (finding,) = json.loads(output)["findings"]
-    assert finding["differences"] == [{"what": "ConfigMap default/second is missing", "detail": ""}]
+    assert finding["differences"] == [
+        {"what": "ConfigMap default/second is missing", "detail": "", "key": MISSING, "isExtraField": False}
+    ]
 
     with running(tmp_path, *shlex.split(finding["replay"])[2:]) as process:
         assert process.stderr is not None
@@ -123,9 +126,7 @@ def test_an_accepted_finding_does_not_fail(tmp_path: Path) -> None:
     with running(tmp_path, *flags, "--", *OPERATOR) as process:
         output, _ = process.communicate()
     assert (process.returncode, "1 finding (1 known) in 1 trial" in output) == (0, True), output
-    assert json.loads((tmp_path / "known.json").read_text()) == {
-        KILL: ["ConfigMap default/second is missing"]
-    }
+    assert json.loads((tmp_path / "known.json").read_text()) == {KILL: [MISSING]}
     assert ET.parse(tmp_path / "junit.xml").getroot().get("skipped") == "1"
 
 

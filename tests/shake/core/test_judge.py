@@ -208,7 +208,7 @@ def test_a_child_that_is_created_for_a_deleted_owner_and_collected_again_is_no_d
 
 def test_a_trial_that_ends_early_is_compared_with_the_next_checkpoint() -> None:
     learned = run(checkpoints=(run(thing()),))
-    assert judged(learned, learned, run(is_complete=False, failure="the test fails")) == [
+    assert judged(learned, learned, run(is_complete=False, failure="test-fails")) == [
         "the test fails",
         f"{A} is missing",
     ]

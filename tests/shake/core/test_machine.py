@@ -123,7 +123,7 @@ def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
     for _ in range(50):
         machine.advance(OperatorAndTestStatus())
         machine.tick(0, is_busy=False)
-    with pytest.raises(RunFailedError, match="gives up"):
+    with pytest.raises(RunFailedError, match="test-gives-up"):
         wait(machine, test_ending="exit status 1")
 
 
@@ -145,7 +145,7 @@ def test_an_operator_that_polls_gets_longer_to_settle(period: int, seconds: int)
     machine.tick(1, is_busy=False)
     for _ in range(10):
         machine.tick(1, is_busy=False)
-    with pytest.raises(RunFailedError, match="never settles"):
+    with pytest.raises(RunFailedError, match="never-settles"):
         machine.tick(2, is_busy=False)
 
 
@@ -153,17 +153,17 @@ def test_an_operator_may_crash_five_times_after_the_fault() -> None:
     machine, injection = in_test(PlannedFault("fail", "create Pod a"))
     injection.mark_started()
     assert {wait(machine, operator_ending="exit status 1")[0] for _ in range(5)} == {TrialCommand.RESTART}
-    with pytest.raises(RunFailedError, match="the operator ends"):
+    with pytest.raises(RunFailedError, match="operator-ends"):
         wait(machine, operator_ending="exit status 1")
 
 
 @pytest.mark.parametrize(
     ("seen", "failure"),
     [
-        ({}, "the test does not end"),
-        ({"test_ending": "exit status 1"}, "the test fails"),
-        ({"operator_ending": ""}, "the operator ends"),
-        ({"changes": 10**6}, "the cluster never settles"),
+        ({}, "test-hangs"),
+        ({"test_ending": "exit status 1"}, "test-fails"),
+        ({"operator_ending": ""}, "operator-ends"),
+        ({"changes": 10**6}, "never-settles"),
     ],
 )
 def test_failures(seen: dict[str, Any], failure: str) -> None:

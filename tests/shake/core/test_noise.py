@@ -2,13 +2,14 @@
 
 import pytest
 
-from kube.shake.core.judge import Difference
+from kube.shake.core.differences import new_difference
 from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.plan import PlannedFault
+from kube.shake.core.records import ObjectRef
 
 FOUND = [
-    Difference("Site default/a differs in status.conditions[Ready].reason"),
-    Difference("Pod a is missing"),
+    new_difference("field", ObjectRef("Site", "default", "a"), "status.conditions[Ready].reason"),
+    new_difference("missing", ObjectRef("Pod", "", "a")),
 ]
 FLAG = "--ignore 'Site:status.conditions[Ready].reason'"
 

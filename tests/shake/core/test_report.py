@@ -5,7 +5,7 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from kube.shake.core import known
-from kube.shake.core.judge import Difference
+from kube.shake.core.differences import DifferenceKey, new_difference
 from kube.shake.core.junit import to_junit_xml
 from kube.shake.core.report import (
     Finding,
@@ -28,7 +28,7 @@ def result_of(*outcomes: Outcome) -> ShakeResult:
         finding = Finding(
             trial=trials[0],
             fault="",
-            differences=[Difference("the test fails")],
+            differences=[new_difference("test-fails")],
             writes=[],
             log=[LONG_LINE],
             replay="",
@@ -86,10 +86,20 @@ def test_only_new_findings_fail(accepted: known.KnownFindings, status: int) -> N
     assert exit_status(result) == status
 
 
+@pytest.mark.parametrize("accepted", ["the test fails", DifferenceKey("test-fails")])
+def test_a_new_difference_beside_a_known_one_fails(accepted: str | DifferenceKey) -> None:
+    result = result_of(FOUND)
+    known.mark_known_findings({"kill:b": [accepted]}, result)
+    assert exit_status(result) == 0
+    result.findings[0].differences.append(new_difference("rbac", subject="list pods"))
+    known.mark_known_findings({"kill:b": [accepted]}, result)
+    assert exit_status(result) == 1
+
+
 def test_accepting_forgets_only_the_trials_that_are_clean() -> None:
-    old = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
+    old: known.KnownFindings = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
     new = known.parse_known_findings(known.encode_known_findings(old, result_of(CLEAN, FOUND, *UNDECIDED)))
-    assert new == {"kill:b": ["the test fails"], "fail:d": ["y"], "hold:Other": ["z"]}
+    assert new == {"kill:b": [DifferenceKey("test-fails")], "fail:d": ["y"], "hold:Other": ["z"]}
 
 
 def test_the_stack_traces_of_go_do_not_push_the_error_out_of_a_log() -> None:
