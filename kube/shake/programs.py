@@ -1,12 +1,14 @@
 """Runs the operator and the test, either as subprocesses or as async functions."""
 
 import asyncio
+import logging
 import os
 import subprocess
 import sys
 import traceback
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -16,6 +18,7 @@ from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import WRITES
 from kube.base.child_process import Process, start_process
+from kube.base.logging import USER
 from kube.base.processes import descendants, is_running, kill_all, kill_group
 from kube.base.tasks import TaskOwner, wait_for_task
 from kube.client.errors import ConnectionFailedError
@@ -200,9 +203,25 @@ class _KillableTransport(LocalTransport):
             raise ConnectionFailedError("the program has been killed", refused=True)
 
 
+class _ControllerLogHandler(logging.Handler):
+    """Collects what the ``Controller`` of one function logs. All trials share the logger, so the task's context
+    identifies the function.
+    """
+
+    current: Final = ContextVar["_ControllerLogHandler | None"]("shake log", default=None)
+
+    def __init__(self) -> None:
+        super().__init__(logging.WARNING)
+        self.text = ""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self.current.get() is self:
+            self.text += f"{self.format(record)}\n"
+
+
 class FunctionProgram(RestartableProgram):
     """Runs an operator that is an async function instead of a subprocess. Its log contains the exceptions
-    that terminated the function.
+    that terminated the function, and the warnings and errors of its ``Controller``.
     """
 
     def __init__(
@@ -212,16 +231,18 @@ class FunctionProgram(RestartableProgram):
         self._loopback = loopback
         self._user = user
         self._running: tuple[asyncio.Task[str], _KillableTransport] | None = None
-        self._log = ""
+        self._log = _ControllerLogHandler()
 
     async def start(self) -> None:
         connection = _KillableTransport(self._loopback.build_external_client_backend(), self._user)
+        logging.getLogger(USER).addHandler(self._log)
         self._running = (
             TaskOwner("shake").start(self._run_operator_function(connection), name=self._user.username),
             connection,
         )
 
     async def _run_operator_function(self, connection: _KillableTransport) -> str:
+        self._log.current.set(self._log)
         try:
             await self._function(Client(CopyingTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
@@ -232,7 +253,7 @@ class FunctionProgram(RestartableProgram):
             return str(error)
         except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise BaseException subclasses
             if not connection.is_cut:
-                self._log += "".join(traceback.format_exception(error))
+                self._log.text += "".join(traceback.format_exception(error))
             return traceback.format_exception_only(error)[0].splitlines()[0]
         return ""
 
@@ -244,6 +265,7 @@ class FunctionProgram(RestartableProgram):
 
     async def stop(self) -> None:
         self.kill()
+        logging.getLogger(USER).removeHandler(self._log)
         running, self._running = self._running, None
         if running is not None:
             await wait_for_task(running[0], _CANCEL_SECONDS)
@@ -258,7 +280,7 @@ class FunctionProgram(RestartableProgram):
         return False  # the function runs on the caller's thread, so it can't be running now
 
     def output_size(self) -> int:
-        return len(self._log)
+        return len(self._log.text)
 
     def read_output(self, offset: int = 0) -> str:
-        return self._log[offset:]
+        return self._log.text[max(offset, len(self._log.text) - _MAX_LOG_READ_BYTES) :]

@@ -3,6 +3,7 @@
 import inspect
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from msgspec import Struct
@@ -11,6 +12,7 @@ from kube.apimachinery.durations import parse_positive_duration
 from kube.sdk.client import Client
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.plan import validate_fault_pattern
+from kube.shake.core.report import DEFAULT_MIN_COVERAGE
 
 Command = str | Sequence[str | os.PathLike[str]]
 """A shell command line, or an argument list."""
@@ -57,6 +59,7 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
     cluster: Mapping[str, Any]
     virtual_time: bool = False
     shard: tuple[int, int] = (1, 1)
+    min_coverage: float = DEFAULT_MIN_COVERAGE
     samples: Any = None
     image: str = ""
     """The image of the operator's container in the setup manifests. The operator under test runs in place of
@@ -118,6 +121,17 @@ def _takes_one_argument(function: Callable[..., object]) -> bool:
     return True
 
 
+def _parse_share(given: float | str) -> float:
+    text = str(given).strip()
+    with suppress(ValueError):
+        share = float(text.removesuffix("%")) / (100 if text.endswith("%") else 1)
+        if 0 <= share <= 1:
+            return share
+    raise ValueError(
+        f"the minimum coverage is a share from 0 to 1 or a percentage, such as 0.25 or 25%, not {given!r}"
+    )
+
+
 def build_settings(**given: Any) -> ShakeSettings:
     """Builds ``ShakeSettings`` from user input. Times may be numbers or durations, ``ignore`` and ``only``
     may be a string instead of a list, and ``jobs=None`` selects the default.
@@ -128,6 +142,7 @@ def build_settings(**given: Any) -> ShakeSettings:
     for name in ("ignore", "only"):
         if isinstance(given[name], str):
             given[name] = [given[name]]
+    given["min_coverage"] = _parse_share(given["min_coverage"])
     if given["jobs"] is None:
         # Run three trials per CPU, because a trial is idle about two thirds of the time. More than 8 would
         # not help, because all clusters share one thread.

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from itertools import count, zip_longest
+from itertools import count
 from math import inf
 from typing import Any, Final
 
@@ -46,11 +46,12 @@ from kube.shake.core.plan import (
     FaultTrialPlan,
     PlannedFault,
     filter_and_shard_plan,
+    interleave_fault_kinds,
     plan_faults,
 )
+from kube.shake.core.progress import explain_unfinished_change_trial, explain_unfinished_fault_trial
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
-    NOTHING_CHECKED,
     OUT_OF_BUDGET,
     Finding,
     Outcome,
@@ -94,7 +95,7 @@ class FaultTrialRunner:
     def __init__(
         self, settings: ShakeSettings, on_progress: Callable[[ShakeResult], None] = lambda _: None
     ) -> None:
-        self.result = ShakeResult()
+        self.result = ShakeResult(min_coverage=settings.min_coverage)
         self._settings = settings
         self._on_progress = on_progress
         self._masks = VolatileFieldMasks(settings.ignore)
@@ -209,7 +210,7 @@ class FaultTrialRunner:
             deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
         )
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
-        self.result.planned, skipped = len(faults), set[str]()
+        self.result.planned = len(faults)
         self._on_progress(self.result)
 
         async def verify_baseline() -> None:
@@ -230,7 +231,7 @@ class FaultTrialRunner:
                 verdict, why = await self._evaluate_trial(fault, first)
                 # "not run" means that the API server or the operator rejected the trial's spec change.
                 if verdict == "not run":
-                    skipped.add(str(fault))
+                    self.result.rejected.append(str(fault))
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
                     continue
@@ -255,10 +256,8 @@ class FaultTrialRunner:
         try:
             await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
-            if waiting:
-                self.result.notes.append(
-                    "The time budget ended before the last trials." if self.result.trials else NOTHING_CHECKED
-                )
+            if waiting and self.result.trials:
+                self.result.notes.append("The time budget ended before the last trials.")
         except _IncompleteBaselineError:
             faults, self.result.planned = (), 0
             raise
@@ -266,7 +265,7 @@ class FaultTrialRunner:
             reason = "an error has stopped the trials"
             raise
         finally:
-            decided = {each.trial for each in self.result.outcomes} | skipped
+            decided = {each.trial for each in self.result.outcomes} | {*self.result.rejected}
             for name in map(str, faults):
                 if name not in decided:
                     record_trial_outcome(self.result, Outcome(name, "not run", reason))
@@ -389,14 +388,8 @@ class FaultTrialRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Alternate between ``faults`` and ``others``, so that a short time budget covers some of each. Spec
-        # changes that add a field (rank > 2) go last.
-        late = [
-            each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
-        ]
-        pairs = zip_longest((each for each in others if each not in late), faults.faults)
         whole = FaultTrialPlan(
-            (*(each for pair in pairs for each in pair if each is not None), *late),
+            (*others, *faults.faults),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
@@ -404,7 +397,7 @@ class FaultTrialRunner:
         except ValueError as error:
             raise ShakeSetupError(str(error)) from None
         self.result.left_out = chosen.left_out
-        return chosen.faults
+        return interleave_fault_kinds(chosen.faults)
 
     def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
         """Returns the trials that test RBAC denials and spec changes to the sample custom resources. Also
@@ -483,7 +476,8 @@ class FaultTrialRunner:
                 return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
         if is_change_rejected(first) or not is_change_reverted(first):
             return "not run", "with changes that are refused"
-        return "clean", ""
+        reason = explain_unfinished_change_trial(self._baseline_runs, first.changed, first.sample)
+        return ("not confirmed", reason) if reason else ("clean", "")
 
     def _evaluate_rbac_denial(self, fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
         if fault.target not in run.refusals:
@@ -540,8 +534,10 @@ class FaultTrialRunner:
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean" or "not confirmed" for a run that showed no bug."""
         # If the run was unusual even before the fault, that could hide the fault's effect.
-        early = find_differences_before_fault(self._baseline_runs, run, self._masks)
-        return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
+        if early := find_differences_before_fault(self._baseline_runs, run, self._masks):
+            return "not confirmed", f"before the fault: {early[0].what}"
+        reason = explain_unfinished_fault_trial(self._baseline_runs, run)
+        return ("not confirmed", reason) if reason else ("clean", "")
 
     def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
         earlier = {each.key for each in self._find_differences_after_fault(first)}

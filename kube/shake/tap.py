@@ -79,6 +79,8 @@ class RequestInterceptor:
         """The number of in-flight reads and writes."""
         self.has_called = False
         """Whether the operator has sent a request since its last start."""
+        self.requests = 0
+        self.requested_kinds: set[str] = set()
         self.watches: set[str] = set()
         self.accepts_stale_lists = False
         self.locks: set[tuple[str, str, str]] = set()
@@ -97,7 +99,7 @@ class RequestInterceptor:
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
-        self._test_objects: set[ObjectRef] = set()
+        self.test_objects: set[ObjectRef] = set()
         self._log_offset = 0
         """The size of the operator's log at its last write that changed something."""
 
@@ -119,7 +121,7 @@ class RequestInterceptor:
     def find_reconcile_errors(self) -> dict[ObjectRef, str]:
         """Returns the latest error for each of the test's objects that the operator keeps failing to reconcile."""
         read = self._operator.read_output
-        return find_failing_reconciles(self._test_objects, read(), read(self._log_offset))
+        return find_failing_reconciles(self.test_objects, read(), read(self._log_offset))
 
     def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(
@@ -136,9 +138,11 @@ class RequestInterceptor:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
             # Watches, Events and Lease renewals are background traffic, so they don't count as operator work.
-            is_work = (
-                watch is None and request.resource.kind != "Event" and not self._is_leader_election_lock(call)
-            )
+            is_relevant = request.resource.kind != "Event" and not self._is_leader_election_lock(call)
+            if is_relevant:
+                self.requested_kinds.add(request.resource.kind)
+            is_work = is_relevant and watch is None
+            self.requests += is_work
             if is_work or not self.has_called:
                 self._meter.record_request()
             self.has_called = True
@@ -238,7 +242,7 @@ class RequestInterceptor:
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
         if by == "test":
-            self._test_objects.add(write.ref)
+            self.test_objects.add(write.ref)
         # before sending, as the client may log a Secret even if the write fails
         self.record_secret_values(request.body)
         first_action = self._injection.action_for_write(write)

@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.actors.network.load_balancers import LOOPBACK_ADDRESS_RANGE, SIMULATED_ADDRESS_RANGE
 from kube.actors.runtime.errors import StopTimeoutError
@@ -35,6 +36,7 @@ from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_seconds, slowest_operator_timing
 from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
+from kube.shake.core.progress import find_unfinished_reconciles
 from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
@@ -349,6 +351,7 @@ class FaultInjectionTrial:
             with suppress(NotFoundError):
                 await self.cluster.reader.delete(resource, name, namespace=namespace)
         self._tap.has_called = False
+        self._tap.requested_kinds.clear()
         await self._operator.start()
 
     async def _trigger_pending_retries(self) -> None:
@@ -379,6 +382,9 @@ class FaultInjectionTrial:
 
     async def _capture_recorded_run(self, failure: RunFailure | None = None, detail: str = "") -> RecordedRun:
         tap, objects = self._tap, await self._list_stored_objects()
+        errors = tap.find_reconcile_errors()
+        of_test = ((ref, stored.value) for ref, _, stored in objects if ref in tap.test_objects)
+        unfinished = find_unfinished_reconciles(of_test, errors, self.cluster.client.clock.now())
         return RecordedRun(
             writes=tuple(self._injection.writes),
             times=tuple(self._injection.times),
@@ -396,9 +402,13 @@ class FaultInjectionTrial:
             fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
-            reconcile_errors={
-                ref: self._redact_secrets(error) for ref, error in tap.find_reconcile_errors().items()
+            reconcile_errors={ref: self._redact_secrets(error) for ref, error in errors.items()},
+            unfinished={
+                ref: replace(each, detail=self._redact_secrets(each.detail))
+                for ref, each in unfinished.items()
             },
+            requests=tap.requests,
+            requested_kinds=frozenset(tap.requested_kinds),
             log=self._redact_secrets(self._operator.read_output_tail()),
         )
 

@@ -21,6 +21,7 @@ def shake(
     only: str | Sequence[str] = (),
     jobs: int | None = None,
     budget: float | str | None = None,
+    min_coverage: float | str = 0.1,
     runs: int = 3,
     quiet: float | str = 0.5,
     patience: float | str = 10.0,
@@ -41,8 +42,8 @@ def shake(
     client. Other keyword arguments are passed to ``Cluster``.
 
     Unless ``check`` is False, raises AssertionError with the report if there are findings, if any trial was
-    inconclusive, or if ``budget`` left no time for any trial. Raises ShakeSetupError if the test does not
-    pass without faults.
+    inconclusive, if a kind of fault had no trial with a verdict, or if less than the share ``min_coverage`` of the
+    plan had one. Raises ShakeSetupError if the test does not pass without faults.
     """
     __tracebackhide__ = True
     settings = build_settings(
@@ -56,6 +57,7 @@ def shake(
         only=only,
         jobs=jobs,
         budget=budget,
+        min_coverage=min_coverage,
         runs=runs,
         quiet=quiet,
         patience=patience,

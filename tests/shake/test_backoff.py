@@ -82,7 +82,7 @@ def test_a_retry_that_is_due_in_minutes_counts_as_done(log: Log, forgets: bool) 
 
     result = shaken(controller(log, reconcile), order_and_pay, only="kill:create * default/invoice")
     assert found(result) == ["ConfigMap default/label is missing"] * forgets
-    assert [each.verdict for each in result.outcomes] == ["finding" if forgets else "clean"]
+    assert [each.verdict for each in result.outcomes] == ["finding" if forgets else "not confirmed"]
     assert result.notes[-1] == (
         "The reconcile of ConfigMap default/order fails even without faults, so the code after this error was not "
         "tested: the carrier is down"

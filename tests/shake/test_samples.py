@@ -1,6 +1,7 @@
 """The changes that ``samples`` derives find bugs that need no fault. The operator runs in virtual time."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from itertools import count
 from typing import Any
@@ -8,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube import ApiError, Client, Informer, NotFoundError
-from kube.shake.core.report import format_report
+from kube.shake.core.report import exit_status, format_report
 from kube.shake.programs import FunctionProgram
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake import planted
@@ -118,7 +119,9 @@ class Shops:
         await client.patch(shop, {"status": {"currency": currency, "error": error}}, subresource="status")
 
 
-def shaken(bug: str | Shops = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
+def shaken(
+    bug: str | Callable[[Client], Awaitable[None]] = "", samples: str = SAMPLE, **options: Any
+) -> ShakeResult:
     has_pods = "Invalid/Image" in options.get("only", "")
     options = {"patience": 2, **({} if has_pods else planted.SMALL_CLUSTER), **options}
     operator = Shops(bug) if isinstance(bug, str) else bug
@@ -176,6 +179,7 @@ def test_a_change_that_the_operator_refuses_to_take_back_is_counted() -> None:
     assert (result.outcomes, result.left_out["with changes that are refused"]) == ([], 1), format_report(
         result
     )
+    assert exit_status(result) == 3
 
 
 @pytest.mark.long
@@ -262,9 +266,9 @@ def test_a_change_that_needs_a_simulated_pod_to_respond_is_not_a_finding(
 
 
 @pytest.mark.long
-def test_changes_and_faults_alternate_so_that_a_short_budget_covers_both() -> None:
-    trials = [each.trial for each in shaken(budget="1s").outcomes]
-    assert [each.startswith("change:") for each in trials[:4]] == [True, False, True, False]
+def test_changes_take_turns_with_the_kinds_of_faults() -> None:
+    kinds = [each.trial.partition(":")[0] for each in shaken(budget="1s").outcomes]
+    assert {*kinds[: len({*kinds})]} == {*kinds} > {"change", "kill", "fail"}
 
 
 @pytest.mark.long

@@ -398,16 +398,22 @@ def test_a_budget_that_ends_before_the_first_trial_is_not_a_success() -> None:
     assert b'errors="1"' in to_junit_xml(result)
 
 
-def test_trials_that_the_budget_leaves_out_are_only_counted() -> None:
+@pytest.mark.long
+def test_a_budget_is_spent_on_every_kind_of_fault() -> None:
     async def operator(client: Client) -> None:
         await put(client, "first")
         await put(client, "second")
         await forever()
 
-    result = shaken(operator, budget=shaken(operator, budget="1s").seconds + 0.2)
-    assert (result.trials, result.planned, exit_status(result)) == (1, 6, 0)
+    whole = shaken(operator)
+    budget = whole.seconds - sum(each.seconds for each in whole.outcomes[3:]) - 0.3
+    result = shaken(operator, budget=budget)
+    kinds = [each.trial.partition(":")[0] for each in result.outcomes if each.verdict == "clean"]
+    assert (kinds, result.planned, exit_status(result)) == (["kill", "lose-answer", "fail"], 6, 0)
     assert result.notes[0] == "The time budget ended before the last trials."
     assert "Not run" not in format_report(result)
+    with pytest.raises(AssertionError, match="3 of 6 trials had a verdict, which is less than 60%"):
+        shaken(operator, budget=budget, min_coverage="60%", check=True)
 
 
 @pytest.mark.long
@@ -453,6 +459,7 @@ def test_a_broken_set_up_is_named(
     [
         ({"only": "kil"}, "did you mean kill"),
         ({"runs": 1}, "runs is 2 or more"),
+        ({"min_coverage": 10}, "such as 0.25 or 25%"),
         ({"jobs": 0}, "jobs is 1 or more"),
         ({"quiet": "soon"}, "quiet must be a positive number"),
         ({"timeout": 1}, "four times quiet"),

@@ -104,6 +104,13 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     help="The number of concurrent trials.  [default: three for each core, at most 8]",
 )
 @click.option("--budget", metavar="DURATION", help="Start no more trials after this time, such as 5m.")
+@click.option(
+    "--min-coverage",
+    metavar="SHARE",
+    default="10%",
+    show_default=True,
+    help="The share of the planned trials that must have a verdict for the exit status to be 0.",
+)
 @click.option("--runs", default=3, show_default=True, help="The number of baseline runs without faults.")
 @click.option(
     "--quiet",
@@ -143,7 +150,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
       kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
 
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
-    reached or not confirmed, or if --budget left no time for any trial.
+    reached or not confirmed, if a kind of fault had no verdict, or if fewer trials than --min-coverage had one.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast

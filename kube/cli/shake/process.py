@@ -72,7 +72,7 @@ class ShakeCommandRunner:
             self._publish_report_once("the trials were interrupted")
             sys.exit(_EXIT_INTERRUPTED)
         self._publish_report_once()
-        sys.exit(exit_status(result))
+        sys.exit(0 if is_listing else exit_status(result))
 
     async def _run_until_stop_signal(self, replay: str | None, *, is_listing: bool) -> bool:
         stopped = asyncio.Event()

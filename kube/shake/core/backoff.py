@@ -14,6 +14,10 @@ _MIN_FAILURES: Final = 5
 """An injected fault causes fewer failures than this, and their back-off is over within 0.1 s."""
 _STALE_CACHE_ERROR: Final = re.compile(r"the object has been modified|already exists")
 """The retry after such an error often succeeds without a write, which looks as if it were still pending."""
+_FAILED_RECONCILE: Final = re.compile(r"Reconciler error|\breconcile failed controller=")
+"""The messages of controller-runtime and of ``kube.Controller``."""
+_RETRIES: Final = re.compile(r"\bretries=(\d{1,9})\b")
+"""``kube.Controller`` does not log every failure, but it counts them."""
 _ERROR_MESSAGE: Final = re.compile(r'\berr(?:or)?"?[:=] ?"((?:[^"\\]|\\.)*)"')
 
 
@@ -27,7 +31,10 @@ def find_failing_reconciles(refs: Iterable[ObjectRef], log: str, recent_log: str
     failing = {}
     for ref in refs:
         recent = _lines_about(ref, recent_errors)
-        if recent and len(_lines_about(ref, errors)) >= _MIN_FAILURES:
+        if not recent:
+            continue
+        retries = _RETRIES.search(recent[-1])
+        if (int(retries[1]) + 1 if retries else len(_lines_about(ref, errors))) >= _MIN_FAILURES:
             message = _ERROR_MESSAGE.search(recent[-1])
             failing[ref] = message[1] if message else recent[-1]
     return failing
@@ -46,13 +53,13 @@ def _reconcile_errors(log: str) -> list[str]:
     return [
         line
         for line in log.splitlines()
-        if "Reconciler error" in line and not _STALE_CACHE_ERROR.search(line)
+        if _FAILED_RECONCILE.search(line) and not _STALE_CACHE_ERROR.search(line)
     ]
 
 
 def _lines_about(ref: ObjectRef, lines: Iterable[str]) -> list[str]:
     # Early versions of controller-runtime log "request": "namespace/name", and no kind.
-    name = re.compile(rf'\b(?:name|request)"?[:=] ?"?(?:[\w-]*/)?{re.escape(ref.name)}(?![\w.-])')
+    name = re.compile(rf'\b(?:name|request|key)"?[:=] ?"?(?:[\w-]*/)?{re.escape(ref.name)}(?![\w.-])')
     kind = re.compile(rf'controllerKind"?[:=] ?"?{re.escape(ref.kind)}\b')
     return [
         line for line in lines if name.search(line) and (kind.search(line) or "controllerKind" not in line)

@@ -6,11 +6,11 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from kube.shake.core.report import (
-    NOTHING_CHECKED,
     ShakeResult,
     Verdict,
+    describe_coverage_gap,
     format_finding,
-    were_all_trials_over_budget,
+    get_fault_kind,
 )
 
 _XML_TAG_BY_VERDICT: Final[dict[Verdict, str]] = {
@@ -29,7 +29,7 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
     suite = Element("testsuite", name="kube shake", time=str(result.seconds))
     findings = {trial: pair for pair in enumerate(result.findings, 1) for trial in pair[1].trials}
     for outcome in result.outcomes:
-        action = outcome.trial.partition(":")[0]
+        action = get_fault_kind(outcome.trial)
         case = SubElement(suite, "testcase", classname=action, name=outcome.trial, time=str(outcome.seconds))
         if outcome.verdict == "finding":
             number, finding = findings[outcome.trial]
@@ -39,9 +39,7 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
             SubElement(
                 case, _XML_TAG_BY_VERDICT[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}"
             )
-    if were_all_trials_over_budget(result):
-        error = NOTHING_CHECKED
-    if error:
+    if error := error or describe_coverage_gap(result):
         case = SubElement(suite, "testcase", classname="shake", name="all trials")
         SubElement(case, "error", message=error.splitlines()[0]).text = error
     counts = Counter(each.tag for each in suite.iter())

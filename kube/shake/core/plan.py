@@ -1,8 +1,9 @@
 """Selects the faults to try and orders them by priority."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
+from itertools import zip_longest
 from typing import Final, Literal, get_args
 from zlib import crc32
 
@@ -97,10 +98,17 @@ def plan_faults(
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Sort by priority. Within a priority, faults at a write's first occurrence come before faults at its
-    # repeats (``#2``, ``#3``).
-    faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
+    # Faults at a write's first occurrence come before faults at its repeats (``#2``, ``#3``).
+    faults.sort(key=lambda fault: (int(fault.target.partition("#")[2] or 1), ranks[0][fault]))
     return FaultTrialPlan(tuple(faults), dict(+left_out))
+
+
+def interleave_fault_kinds(faults: Iterable[PlannedFault]) -> tuple[PlannedFault, ...]:
+    """Orders the faults round-robin by action, so that a short time budget reaches every kind of fault."""
+    queues: dict[Action, list[PlannedFault]] = {}
+    for fault in faults:
+        queues.setdefault(fault.action, []).append(fault)
+    return tuple(fault for batch in zip_longest(*queues.values()) for fault in batch if fault is not None)
 
 
 def max_seconds_until_next_write(

@@ -79,6 +79,15 @@ class OperatorTiming(Struct, frozen=True, kw_only=True):
     """
 
 
+class UnfinishedReconcile(Struct, frozen=True, order=True):
+    """Evidence that the operator has not finished its work on an object."""
+
+    cause: Literal["error", "retry", "condition", "generation"]
+    detail: str
+    retry_seconds: float = 0.0
+    """The time until the retry that the operator has announced."""
+
+
 class RecordedRun(Struct, frozen=True, kw_only=True):
     writes: tuple[RecordedWrite, ...] = ()
     """The writes in response order. Writes by cluster components are included only if they changed an object."""
@@ -112,5 +121,16 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     failure_detail: str = ""
     reconcile_errors: dict[ObjectRef, str] = {}
     """The latest error for each of the test's objects that the operator keeps failing to reconcile."""
+    unfinished: dict[ObjectRef, UnfinishedReconcile] = {}
+    """The test's objects on which the operator has work left."""
+    requests: int = 0
+    """The number of the operator's requests, without watches, Events and leader election."""
+    requested_kinds: frozenset[str] = frozenset()
+    """The kinds that the operator has read, watched or written since its last start, apart from leader election."""
     log: str = ""
     """The tail of the operator's output."""
+
+    @property
+    def states(self) -> tuple["RecordedRun", ...]:
+        """The run at each checkpoint and at its end."""
+        return (*self.checkpoints, self)

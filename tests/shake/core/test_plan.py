@@ -4,7 +4,13 @@ from typing import Any
 
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
-from kube.shake.core.plan import FaultTrialPlan, PlannedFault, filter_and_shard_plan, plan_faults
+from kube.shake.core.plan import (
+    FaultTrialPlan,
+    PlannedFault,
+    filter_and_shard_plan,
+    interleave_fault_kinds,
+    plan_faults,
+)
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedRun, RecordedWrite
 
 
@@ -36,6 +42,16 @@ def test_the_faults_that_find_most_bugs_come_first() -> None:
     ]
     assert {"hold:Site", "hide:test create Site a", "hide:test delete Site a"} < set(faults)
     assert [each for each in faults if each.startswith("conflict")] == ["conflict:update Site a/status"]
+
+
+def test_the_kinds_take_turns_and_repeated_writes_come_last() -> None:
+    runs = [RecordedRun(writes=tuple(write(f"operator patch Site {name}") for name in "aaab"))]
+    faults = plan_faults(runs, GeneratedNameNormalizer(runs), VolatileFieldMasks()).faults
+    assert [str(each) for each in interleave_fault_kinds(faults)] == [
+        f"{kind}:patch Site {name}"
+        for name in ("a", "b", "a#2", "a#3")
+        for kind in ("kill", "lose-answer", "fail")
+    ]
 
 
 def test_trials_that_cannot_matter_are_counted() -> None:

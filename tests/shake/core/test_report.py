@@ -8,6 +8,7 @@ from kube.shake.core import known
 from kube.shake.core.differences import DifferenceKey, new_difference
 from kube.shake.core.junit import to_junit_xml
 from kube.shake.core.report import (
+    OUT_OF_BUDGET,
     Finding,
     Outcome,
     ShakeResult,
@@ -51,6 +52,7 @@ def test_undecided_trials_are_named() -> None:
     assert format_report(result).splitlines() == [
         *("Not confirmed:", "  fail:c (once)", "Not reached:", "  fail:d (no write)"),
         *("Not run:", "  fail:e (interrupted)"),
+        "Too little was checked: no trial of fail had a verdict. Choose the faults with --only.",
         "No findings in 3 of 4 trials, 1 not confirmed, 1 not reached, 1 not run, 0 s.",
     ]
     assert [exit_status(each) for each in (result_of(CLEAN), result, result_of(FOUND, *UNDECIDED))] == [
@@ -58,6 +60,37 @@ def test_undecided_trials_are_named() -> None:
         3,
         1,
     ]
+
+
+@pytest.mark.parametrize(
+    ("clean", "not_run", "rejected", "status"),
+    [
+        ("kill", "kill " * 9, "", 0),
+        ("kill", "kill " * 10, "", 3),
+        ("kill kill kill", "fail", "", 3),
+        ("kill change", "", "change", 0),
+        ("kill", "", "change", 3),
+        ("", "", "", 3),
+    ],
+    ids=[
+        "a tenth",
+        "less",
+        "a kind is missing",
+        "some changes rejected",
+        "all changes rejected",
+        "an empty shard",
+    ],
+)
+def test_a_pass_needs_every_kind_and_a_tenth_of_the_plan(
+    clean: str, not_run: str, rejected: str, status: int
+) -> None:
+    result = result_of(
+        *(Outcome(f"{kind}:a", "clean") for kind in clean.split()),
+        *(Outcome(f"{kind}:b", "not run", OUT_OF_BUDGET) for kind in not_run.split()),
+    )
+    result.rejected = [f"{kind}:c" for kind in rejected.split()]
+    assert exit_status(result) == status
+    assert ("was checked" in format_report(result)) == (b'errors="1"' in to_junit_xml(result)) == bool(status)
 
 
 def test_a_log_line_is_not_cut() -> None:

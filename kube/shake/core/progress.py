@@ -1,0 +1,162 @@
+"""Decides whether the operator has finished reconciling the test's objects.
+
+The API does not show the end of a reconcile. The evidence is therefore that the operator was at work after the
+fault or the change, and that neither its log nor the object says that work is left.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+
+from kube.shake.core.installation import Json
+from kube.shake.core.records import ObjectRef, RecordedRun, UnfinishedReconcile
+
+_MAX_HANDLER_RETRIES: Final = 3
+"""A kopf handler that has failed more often than this is not expected to succeed any more."""
+
+
+class _HandlerProgress(msgspec.Struct):
+    """The record that kopf keeps in an object for each handler, until all of them have finished."""
+
+    started: str
+    retries: int
+    delayed: datetime | None = None
+    success: bool | None = None
+    failure: bool | None = None
+    message: str | None = None
+
+
+def find_unfinished_reconciles(
+    objects: Iterable[tuple[ObjectRef, bytes]], errors: Mapping[ObjectRef, str], now: float
+) -> dict[ObjectRef, UnfinishedReconcile]:
+    """``errors`` has the lasting errors from the operator's log. ``now`` is the cluster's time."""
+    found = {}
+    for ref, encoded in objects:
+        if ref in errors:
+            found[ref] = UnfinishedReconcile("error", errors[ref])
+        elif sign := next(_iter_signs_of_pending_work(msgspec.json.decode(encoded), now), None):
+            found[ref] = sign
+    return found
+
+
+def _iter_signs_of_pending_work(obj: Json, now: float) -> Iterator[UnfinishedReconcile]:
+    metadata, status = obj.get("metadata", {}), _as_dict(obj.get("status"))
+    for record in _iter_handler_progress(metadata, status):
+        if record.failure or (not record.success and record.retries > _MAX_HANDLER_RETRIES):
+            yield UnfinishedReconcile("error", record.message or "a handler has failed")
+        elif not record.success and record.delayed is not None:
+            seconds = record.delayed.replace(tzinfo=record.delayed.tzinfo or UTC).timestamp() - now
+            cause = record.message or "a handler is delayed"
+            yield UnfinishedReconcile("retry", cause, max(seconds, 0.0))
+    # Built-in kinds have their own controllers, and a healthy Deployment stays Progressing.
+    group = obj.get("apiVersion", "").rpartition("/")[0]
+    if "." not in group or "deletionTimestamp" in metadata:
+        return
+    conditions = status.get("conditions")
+    for condition in map(_as_dict, conditions if isinstance(conditions, list) else ()):
+        if condition.get("type") in ("Reconciling", "Progressing") and condition.get("status") == "True":
+            yield UnfinishedReconcile("condition", condition["type"])
+    observed, generation = status.get("observedGeneration"), metadata.get("generation", 0)
+    if isinstance(observed, int) and observed < generation:
+        yield UnfinishedReconcile("generation", f"{observed} instead of {generation}")
+
+
+def _iter_handler_progress(metadata: Json, status: Json) -> Iterator[_HandlerProgress]:
+    # The annotations' prefix and the status field are configurable, so a record is recognized by its shape.
+    for text in metadata.get("annotations", {}).values():
+        with suppress(msgspec.DecodeError):
+            yield msgspec.json.decode(text, type=_HandlerProgress)
+    for field in status.values():
+        for record in _as_dict(_as_dict(field).get("progress")).values():
+            with suppress(msgspec.ValidationError):
+                yield msgspec.convert(record, _HandlerProgress)
+
+
+def _as_dict(value: Any) -> Json:
+    """A custom resource's status may have any shape."""
+    return value if isinstance(value, dict) else {}
+
+
+def find_never_finished(states: Sequence[RecordedRun]) -> dict[ObjectRef, UnfinishedReconcile]:
+    """Returns the objects whose reconcile is unfinished in each of the settled ``states`` in which they exist."""
+    found = {ref: sign for state in states for ref, sign in state.unfinished.items()}
+    for state in states:
+        for ref, _ in state.objects:
+            if ref not in state.unfinished:
+                found.pop(ref, None)
+    return found
+
+
+def find_failing_without_faults(baseline: Iterable[RecordedRun]) -> dict[ObjectRef, UnfinishedReconcile]:
+    """Returns the objects whose reconcile always fails in a baseline run. One run is enough, because the others may
+    end before a slow reconcile has failed often enough.
+    """
+    return {
+        ref: sign
+        for run in baseline
+        for ref, sign in find_never_finished(run.states).items()
+        if sign.cause == "error"
+    }
+
+
+def explain_unfinished_fault_trial(baseline: Sequence[RecordedRun], run: RecordedRun) -> str:
+    """Returns why a trial without differences is not clean, or "" if the operator has finished its work."""
+    kinds = {each.ref.kind for each in run.writes if each.by == "test"} & run.first_watches
+    if unread := sorted(kinds - run.requested_kinds):
+        return f"the operator has not read any {unread[0]} since its restart; if it needs longer, raise --patience"
+    if not run.requested_kinds:
+        return "the operator has done nothing since its restart; if it needs longer, raise --patience"
+    after = [each for each in run.states if each.fault_at is not None]
+    return next(iter(_explain_unfinished(baseline, after).values()), "")
+
+
+def explain_unfinished_change_trial(
+    baseline: Sequence[RecordedRun], run: RecordedRun, sample: ObjectRef
+) -> str:
+    """Returns why a change without differences is not clean, or "" if the operator has finished its work."""
+    before, *after = run.states
+    if reason := _explain_unfinished(baseline, after).get(sample):
+        return reason
+    # An operator that reads from its cache sends nothing if a field has no effect. That differs from a reconcile
+    # that hangs only in that the operator reacts to other steps.
+    if run.requests == before.requests and not any(map(_reacts_to_later_steps, baseline)):
+        return "the operator sent no request after the change, so its first reconcile may never have ended"
+    return ""
+
+
+def _reacts_to_later_steps(run: RecordedRun) -> bool:
+    return len({each.requests for each in run.states}) > 1
+
+
+def _explain_unfinished(
+    baseline: Sequence[RecordedRun], states: Sequence[RecordedRun]
+) -> dict[ObjectRef, str]:
+    unfinished = find_failing_without_faults(baseline) | find_never_finished(states)
+    # Some operators leave Progressing true in their final state, as a Deployment does.
+    steady = _find_steady_conditions(baseline)
+    return {
+        ref: describe_unfinished(ref, sign)
+        for ref, sign in sorted(unfinished.items())
+        if (ref, sign) not in steady
+    }
+
+
+def _find_steady_conditions(
+    baseline: Sequence[RecordedRun],
+) -> Collection[tuple[ObjectRef, UnfinishedReconcile]]:
+    signs = (each for run in baseline for state in run.states for each in state.unfinished.items())
+    return {(ref, sign) for ref, sign in signs if sign.detail == "Progressing" and sign.cause == "condition"}
+
+
+def describe_unfinished(ref: ObjectRef, sign: UnfinishedReconcile) -> str:
+    if sign.cause == "error":
+        return f"the reconcile of {ref} keeps failing: {sign.detail}"
+    evidence = {
+        "retry": f"a retry is due in {sign.retry_seconds:.0f} s ({sign.detail})",
+        "condition": f"its condition {sign.detail} is true",
+        "generation": f"its observedGeneration is {sign.detail}",
+    }
+    return f"the reconcile of {ref} has not finished: {evidence[sign.cause]}; raise --patience to wait longer"
