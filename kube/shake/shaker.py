@@ -18,12 +18,12 @@ from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
+from kube.shake.core.baseline import judge_baseline_run
 from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.judge import (
     find_differences,
     find_differences_before_fault,
     find_new_differences_after_fault,
-    find_new_rbac_denials,
     truncate_baselines_to_checkpoint,
 )
 from kube.shake.core.masks import VolatileFieldMasks
@@ -42,6 +42,7 @@ from kube.shake.core.pace import (
     slowest_operator_timing,
 )
 from kube.shake.core.plan import (
+    BASELINE_ACTIONS,
     NO_STALE_LISTS_SKIP_REASON,
     FaultTrialPlan,
     PlannedFault,
@@ -87,17 +88,23 @@ class _IncompleteBaselineError(Exception):
 
 class FaultTrialRunner:
     """Runs the baseline runs and the trials. After each trial, it updates ``result`` and calls
-    ``on_progress``, so partial results survive an interruption.
+    ``on_progress``, so partial results survive an interruption. It calls ``on_baseline_error`` as soon as
+    a run without faults shows a new error.
 
     The constructor raises ValueError for an invalid ``ignore`` pattern. The methods raise ShakeSetupError.
     """
 
     def __init__(
-        self, settings: ShakeSettings, on_progress: Callable[[ShakeResult], None] = lambda _: None
+        self,
+        settings: ShakeSettings,
+        on_progress: Callable[[ShakeResult], None] = lambda _: None,
+        on_baseline_error: Callable[[Difference], None] = lambda _: None,
     ) -> None:
         self.result = ShakeResult(min_coverage=settings.min_coverage)
         self._settings = settings
         self._on_progress = on_progress
+        self._on_baseline_error = on_baseline_error
+        self._is_test_generated = settings.test is None
         self._masks = VolatileFieldMasks(settings.ignore)
         self._jobs = settings.jobs
         self._snapshot: object = None
@@ -107,8 +114,7 @@ class FaultTrialRunner:
         self._samples = SampleTestGenerator((), settings.timeout)
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
-        self._refused: RecordedRun | None = None
-        """The latest baseline run in which RBAC denied a request."""
+        self._baseline_findings: dict[PlannedFault, Finding] = {}
 
     @property
     def expected_seconds(self) -> float:
@@ -144,17 +150,33 @@ class FaultTrialRunner:
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
-            if self._refused is None or self.result.planned:
+            if self.result.planned or all(each.action != "rbac" for each in self._baseline_findings):
                 raise
-            self._report_rbac_denials(self._refused, error)
+            self._report_failure_due_to_rbac(error)
         finally:
             self.result.notes += self._noise.suggest_ignores()
             self.result.seconds = round(now() - begin, 1)
 
-    def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports a finding for each request that RBAC denied. ``run`` is a fault-free run that failed."""
-        for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
-            record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
+    def _judge_baseline_run(self, run: RecordedRun) -> None:
+        """Records and announces the errors that are new in this run without faults."""
+        for fault, found in judge_baseline_run(
+            run, self._masks, is_generated=self._is_test_generated
+        ).items():
+            if (finding := self._baseline_findings.get(fault)) is None:
+                finding = self._baseline_findings[fault] = self._add_finding(fault, run, [])
+            for difference in found:
+                if all(each.key != difference.key for each in finding.differences):
+                    finding.differences.append(difference)
+                    self._on_baseline_error(difference)
+
+    def _record_baseline_outcome(self, fault: PlannedFault) -> None:
+        reason = self._baseline_findings[fault].differences[0].what
+        record_trial_outcome(self.result, Outcome(str(fault), "finding", reason))
+
+    def _report_failure_due_to_rbac(self, error: ShakeSetupError) -> None:
+        """Reports the findings instead of ``error``, because a denied request may well have caused it."""
+        for fault in self._baseline_findings:
+            self._record_baseline_outcome(fault)
         # No fault could be tested. Make ``kube shake`` fail, even if the user has accepted the denials.
         record_trial_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
@@ -206,7 +228,7 @@ class FaultTrialRunner:
         """
         now = asyncio.get_running_loop().time
         waiting, unjudged = (
-            deque(faults),
+            deque(each for each in faults if each.action not in BASELINE_ACTIONS),
             deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
         )
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
@@ -223,6 +245,9 @@ class FaultTrialRunner:
                 )
                 if is_slow or find_differences(self._baseline_runs, run, self._masks):
                     raise _IncompleteBaselineError
+            for fault in (each for each in faults if each.action in BASELINE_ACTIONS):
+                self._record_baseline_outcome(fault)
+                self._on_progress(self.result)
             is_learned.set()
 
         async def evaluate_finished_trials() -> None:
@@ -285,12 +310,17 @@ class FaultTrialRunner:
         elif fault.action == "hide":
             async with self._open_trial(fault) as trial:
                 fault = replace(fault, is_brief=(await trial.run()).failure == "test-gives-up")
-        async with self._open_trial(fault, test) as trial:
+        async with self._open_trial(fault, test, is_patient=fault.action == "baseline") as trial:
             run = await trial.run()
             if fault.action == "change":
                 pass  # already evaluated above; this run only prepares the cluster for the ``then`` callback
-            elif fault.action == "rbac":
-                verdict = self._evaluate_rbac_denial(fault, run)
+            elif fault.action in BASELINE_ACTIONS:
+                errors = judge_baseline_run(run, self._masks, is_generated=self._is_test_generated).get(fault)
+                verdict = (
+                    self._record_finding(fault, run, errors)
+                    if errors
+                    else ("not confirmed", "it did not happen again")
+                )
             elif run.fault_at is None:
                 verdict = _fault_not_triggered_verdict(fault, run)
             elif found := self._find_differences_after_fault(run):
@@ -304,17 +334,20 @@ class FaultTrialRunner:
 
     async def _find_fault_by_name(self, name: str) -> PlannedFault:
         # skip the fault-free baseline runs, which may fail without the named RBAC permission
-        if name.startswith("rbac:"):
-            await self._prepare_snapshot()
-            return PlannedFault("rbac", name.removeprefix("rbac:"))
+        action, _, target = name.partition(":")
+        for each in BASELINE_ACTIONS:
+            if each == action:
+                await self._prepare_snapshot()
+                return PlannedFault(each, target)
         await self.plan_trials()
+        self.result.findings.clear()  # a replay reports only its own trial
         names = GeneratedNameNormalizer(self._baseline_runs)
         faults = {
             str(each): each
             for run in self._baseline_runs
             for each in plan_faults([run], names, self._masks).faults
         }
-        faults |= {str(each): each for each in self._plan_rbac_and_change_trials()[0]}
+        faults |= {str(each): each for each in self._plan_change_trials()[0]}
         if name not in faults:
             raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
@@ -370,8 +403,6 @@ class FaultTrialRunner:
             None, is_patient=is_patient, number=next(self._numbers)
         )
         self._run_seconds = now() - begin
-        if run.refusals:
-            self._refused = run
         if error is not None:
             raise error
         self._baseline_runs.append(run)
@@ -386,10 +417,10 @@ class FaultTrialRunner:
             )
         faults, (others, immutable) = (
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
-            self._plan_rbac_and_change_trials(),
+            self._plan_change_trials(),
         )
         whole = FaultTrialPlan(
-            (*others, *faults.faults),
+            (*self._baseline_findings, *others, *faults.faults),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
@@ -399,20 +430,17 @@ class FaultTrialRunner:
         self.result.left_out = chosen.left_out
         return interleave_fault_kinds(chosen.faults)
 
-    def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
-        """Returns the trials that test RBAC denials and spec changes to the sample custom resources. Also
-        returns the number of spec changes that were skipped because the field is immutable.
-        """
-        refused = sorted({each for run in self._baseline_runs for each in run.refusals})
+    def _plan_change_trials(self) -> tuple[list[PlannedFault], int]:
+        """Returns the trials that change the samples, and the number of changes to immutable fields."""
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
         allowed = [PlannedFault("change", str(each)) for each in changes if not each.is_immutable]
-        return [*(PlannedFault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
+        return allowed, len(changes) - len(allowed)
 
     def _open_trial(
         self, fault: PlannedFault | None = None, test: Code | None = None, *, is_patient: bool = False
     ) -> AbstractAsyncContextManager[FaultInjectionTrial]:
         settings = self._settings if test is None else replace(self._settings, test=test)
-        injected = None if fault is None or fault.action in ("rbac", "change") else fault
+        injected = None if fault is None or fault.action in (*BASELINE_ACTIONS, "change") else fault
         return open_trial(
             settings, self._snapshot, self._baseline_runs, self._masks, injected, is_patient=is_patient
         )
@@ -433,12 +461,15 @@ class FaultTrialRunner:
         """Runs the test, and returns (error, run). The error is for the caller to raise if a fault-free run
         failed.
         """
+        judge = self._judge_baseline_run if fault is None and test is None else None
         # Retry if the operator lost its Lease, which can happen when the host stalls.
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
-                run = await trial.run(number)
+                run = await trial.run(number, judge)
                 is_refused_lease = any(" leases." in each for each in run.refusals)
                 if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or is_refused_lease:
+                    if judge is not None:
+                        judge(run)
                     return trial.build_baseline_failure_error(run), run
         raise ShakeSetupError(
             f"the operator has lost its Lease in {_MAX_ATTEMPTS_ON_LEASE_LOSS} runs in a row: if the machine is overloaded, give fewer --jobs"
@@ -479,13 +510,6 @@ class FaultTrialRunner:
         reason = explain_unfinished_change_trial(self._baseline_runs, first.changed, first.sample)
         return ("not confirmed", reason) if reason else ("clean", "")
 
-    def _evaluate_rbac_denial(self, fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
-        if fault.target not in run.refusals:
-            return "not confirmed", "RBAC did not deny this request again"
-        return self._record_finding(
-            fault, run, find_new_rbac_denials((), replace(run, refusals=frozenset([fault.target])))
-        )
-
     async def _evaluate_trial(
         self, fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
@@ -494,8 +518,6 @@ class FaultTrialRunner:
         """
         if isinstance(first, SpecChangeTestRuns):
             return await self._evaluate_spec_change_trial(fault, first)
-        if fault.action == "rbac":
-            return self._evaluate_rbac_denial(fault, first)
         # the fault was never injected, possibly due to a race, so repeat the trial once
         if first.fault_at is None:
             first = await self._run_trial(fault)
@@ -554,16 +576,20 @@ class FaultTrialRunner:
         if (finding := self._get_matching_finding(found)) is not None:
             finding.also.append(str(fault))
         else:
-            finding = Finding(
-                trial=str(fault),
-                fault=fault.description,
-                differences=found,
-                writes=format_writes_around_fault(run),
-                log=run.log.splitlines()[-LOG_LINES:],
-                replay=self._settings.replay(str(fault)),
-            )
-            self.result.findings.append(finding)
+            self._add_finding(fault, run, found)
         return "finding", found[0].what
+
+    def _add_finding(self, fault: PlannedFault, run: RecordedRun, found: list[Difference]) -> Finding:
+        finding = Finding(
+            trial=str(fault),
+            fault=fault.description,
+            differences=found,
+            writes=format_writes_around_fault(run),
+            log=run.log.splitlines()[-LOG_LINES:],
+            replay=self._settings.replay(str(fault)),
+        )
+        self.result.findings.append(finding)
+        return finding
 
 
 def _fault_not_triggered_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:

@@ -252,9 +252,13 @@ class RequestInterceptor:
         except ApiError as error:
             # A 403 here probably comes from admission, so RBAC did allow the request. The exception is RBAC's
             # privilege escalation error, "not currently held".
-            if by == "operator" and error.code == 403 and "not currently held" not in error.message:
+            is_rejected = error.code in (400, 403, 422) and "not currently held" not in error.message
+            if by == "operator" and error.code == 403 and is_rejected:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
-            self._record_write(refused := replace(write, status=error.code, changed=False))
+            rejection = error.message if is_rejected else ""
+            self._record_write(
+                refused := replace(write, status=error.code, changed=False, rejection=rejection)
+            )
             if self._injection.end_staleness_on_conflict(refused):
                 self.changes += 1  # counts as activity, so that the run waits for the operator to retry
                 self.flush_held_events(write.ref.kind)

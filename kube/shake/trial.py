@@ -3,7 +3,7 @@
 import asyncio
 import secrets
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -22,6 +22,7 @@ from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.controllers.nodeipam import default_cluster_cidr
+from kube.shake.core.crashes import find_crashes
 from kube.shake.core.differences import new_difference
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
@@ -29,6 +30,7 @@ from kube.shake.core.machine import (
     OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
+    TrialPhase,
     TrialStateMachine,
     TrialTimeouts,
 )
@@ -47,6 +49,7 @@ from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
+_OBSERVATION_SECONDS: Final = 2.0
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 
 
@@ -214,9 +217,15 @@ class FaultInjectionTrial:
             *[run.first_watches for run in learned] or [frozenset()]
         )
         self._checkpoints: list[RecordedRun] = []
+        self._observed_at = asyncio.get_running_loop().time()
+        self._observed = (0, 0)
 
-    async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started."""
+    async def run(self, number: int = 0, observe: Callable[[RecordedRun], None] | None = None) -> RecordedRun:
+        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started.
+
+        ``observe`` gets the unfinished run every few seconds, if the operator has logged something or RBAC has
+        denied a request.
+        """
         # Shift the resourceVersions by ``number``. A field derived from a resourceVersion then varies between
         # the fault-free runs, so comparisons ignore that field.
         for _ in range(number):
@@ -230,7 +239,8 @@ class FaultInjectionTrial:
             while (
                 run := await self._execute_command(self._machine.advance(self._observe_operator_and_test()))
             ) is None:
-                pass
+                if observe is not None and self._has_news():
+                    observe(replace(await self._capture_recorded_run(), is_complete=False))
         except RunFailedError as error:
             return await self._capture_recorded_run(error.failure, self._describe_failure(error))
         else:
@@ -242,6 +252,20 @@ class FaultInjectionTrial:
             # Don't release a delete request that is being held back. After a replay, the user can then
             # inspect the objects.
             await self.test.stop()
+
+    def _has_news(self) -> bool:
+        now = asyncio.get_running_loop().time()
+        # Before the test has started, a traceback probably comes from an operator that is about to exit.
+        is_starting = self._machine.phase in (TrialPhase.CONNECTING, TrialPhase.WARMING_UP)
+        if (
+            is_starting
+            or now < self._observed_at + _OBSERVATION_SECONDS
+            or self._operator.exit_reason() is not None
+        ):
+            return False
+        earlier, self._observed = self._observed, (self._operator.output_size(), len(self._tap.rbac_denials))
+        self._observed_at = now
+        return self._observed != earlier
 
     def _observe_operator_and_test(self) -> OperatorAndTestStatus:
         return OperatorAndTestStatus(
@@ -386,7 +410,10 @@ class FaultInjectionTrial:
         of_test = ((ref, stored.value) for ref, _, stored in objects if ref in tap.test_objects)
         unfinished = find_unfinished_reconciles(of_test, errors, self.cluster.client.clock.now())
         return RecordedRun(
-            writes=tuple(self._injection.writes),
+            writes=tuple(
+                replace(each, rejection=self._redact_secrets(each.rejection)) if each.rejection else each
+                for each in self._injection.writes
+            ),
             times=tuple(self._injection.times),
             reads=tuple(self._injection.reads),
             pace=self._meter.pace,
@@ -407,6 +434,10 @@ class FaultInjectionTrial:
                 ref: replace(each, detail=self._redact_secrets(each.detail))
                 for ref, each in unfinished.items()
             },
+            crashes=find_crashes(
+                self._operator.read_output(),
+                lambda text: self._masks.mask_text(self._redact_secrets(text), tap.suffixes),
+            ),
             requests=tap.requests,
             requested_kinds=frozenset(tap.requested_kinds),
             log=self._redact_secrets(self._operator.read_output_tail()),

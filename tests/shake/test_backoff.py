@@ -81,7 +81,10 @@ def test_a_retry_that_is_due_in_minutes_counts_as_done(log: Log, forgets: bool) 
         raise ReconcileError("the carrier is down")
 
     result = shaken(controller(log, reconcile), order_and_pay, only="kill:create * default/invoice")
-    assert found(result) == ["ConfigMap default/label is missing"] * forgets
+    assert found(result) == [
+        "the reconcile of ConfigMap default/order always fails",
+        *["ConfigMap default/label is missing"] * forgets,
+    ]
     assert [each.verdict for each in result.outcomes] == ["finding" if forgets else "not confirmed"]
     assert result.notes[-1] == (
         "The reconcile of ConfigMap default/order fails even without faults, so the code after this error was not "

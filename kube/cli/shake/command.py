@@ -75,7 +75,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     multiple=True,
     metavar="TRIAL",
     help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, "
-    "change, rbac, or names with *. Can be repeated.",
+    "change, rbac, baseline, or names with *. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
 @click.option(

@@ -21,7 +21,8 @@ from kube.cli.runner import install_stop_handlers, run, run_until_stopped
 from kube.cli.shake.reports import ShakeReportWriter
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
-from kube.shake.core.report import ShakeResult, exit_status, format_count
+from kube.shake.core.differences import Difference
+from kube.shake.core.report import ShakeResult, exit_status, format_count, format_difference
 from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.shaker import FaultTrialRunner
 
@@ -35,7 +36,7 @@ class ShakeCommandRunner:
     """Runs the fault injection trials of ``kube shake``. The constructor raises ValueError for invalid settings."""
 
     def __init__(self, settings: ShakeSettings, reports: ShakeReportWriter) -> None:
-        self._shaker = FaultTrialRunner(settings, self._show_progress)
+        self._shaker = FaultTrialRunner(settings, self._show_progress, self._show_baseline_error)
         self._reports = reports
         self._is_reported = False
         columns = ("{task.description}", BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
@@ -59,7 +60,7 @@ class ShakeCommandRunner:
         except KeyboardInterrupt:  # Ctrl-C on Windows
             is_complete = False
         except ShakeSetupError as error:
-            if result.outcomes:
+            if result.outcomes or result.findings:
                 self._publish_report_once(str(error))
             else:
                 self._reports.write_junit(result, str(error))
@@ -111,8 +112,13 @@ class ShakeCommandRunner:
                 "--budget ends them with a report. While the processors are idle, more --jobs help."
             )
             self._bar.console.out(*result.notes, estimate, sep="\n", highlight=False)
-        if self._bar.disable and result.outcomes:
-            click.echo(f"[{result.trials}/{result.planned}] {result.outcomes[-1]}", err=True)
+        if result.outcomes and (self._bar.disable or result.outcomes[-1].verdict == "finding"):
+            self._bar.console.out(
+                f"[{result.trials}/{result.planned}] {result.outcomes[-1]}", highlight=False
+            )
+
+    def _show_baseline_error(self, difference: Difference) -> None:
+        self._bar.console.out(f"Finding without faults: {format_difference(difference)}", highlight=False)
 
     def _publish_report_once(self, error: str = "") -> None:
         if not self._is_reported:

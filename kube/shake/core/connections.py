@@ -19,6 +19,10 @@ _DNS_SERVER: Final = re.compile(r" on \S+:53\b|\b(?:dial|read|write) udp \S+")
 _NUMBER: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 
 
+def is_connection_error(text: str) -> bool:
+    return _FAILURE.search(text) is not None
+
+
 def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict[str, str]:
     """Returns the log lines that report a failed connection to a pod or Service."""
     # "<address>" matches pod and Service IPs, because ``mask_text`` below replaces IPs in the cluster's
@@ -30,7 +34,7 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
         patterns += [rf"\b{name}\.{ref.namespace}\b", rf"(?:lookup |//|-\d+\.){name}(?![\w.-])"]
     host = re.compile("|".join(patterns))
     found = {}
-    for line in filter(_FAILURE.search, run.log.splitlines()):
+    for line in filter(is_connection_error, run.log.splitlines()):
         masked = masks.mask_text(_DNS_SERVER.sub("", line), run.suffixes)
         if host.search(masked):
             # Strip times, IDs and other numbers from the key, so that runs can be compared.

@@ -6,6 +6,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from kube.shake.core.report import (
+    Outcome,
     ShakeResult,
     Verdict,
     describe_coverage_gap,
@@ -28,7 +29,12 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
     """
     suite = Element("testsuite", name="kube shake", time=str(result.seconds))
     findings = {trial: pair for pair in enumerate(result.findings, 1) for trial in pair[1].trials}
-    for outcome in result.outcomes:
+    outcomes = {each.trial: each for each in result.outcomes}
+    # A finding of the runs without faults counts even if its trial was not selected or not run.
+    for trial, (_, finding) in findings.items():
+        if trial not in outcomes or outcomes[trial].verdict != "finding":
+            outcomes[trial] = Outcome(trial, "finding", finding.differences[0].what)
+    for outcome in outcomes.values():
         action = get_fault_kind(outcome.trial)
         case = SubElement(suite, "testcase", classname=action, name=outcome.trial, time=str(outcome.seconds))
         if outcome.verdict == "finding":

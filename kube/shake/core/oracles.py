@@ -152,6 +152,7 @@ class UpdateVersusCreateComparer:
         for run in (changed, fresh):
             if run is not None:
                 yield from find_new_rbac_denials(self._learned, run)
+                yield from self._find_new_panics(run)
                 if run.failure:
                     yield new_difference(run.failure, detail=run.failure_detail)
                     return
@@ -169,6 +170,12 @@ class UpdateVersusCreateComparer:
             found = [*self._compare_states(before, changed, self._noise)]
             for each in _drop_bookkeeping_annotations(experiment.sample, found):
                 yield _with_step(each, "revert")
+
+    def _find_new_panics(self, run: RecordedRun) -> Iterator[Difference]:
+        usual = {each.signature for learned in self._learned for each in learned.crashes}
+        for crash in run.crashes:
+            if crash.type == "panic" and crash.signature not in usual:
+                yield new_difference("panic", subject=crash.signature, detail=crash.message)
 
     def _compare_states(
         self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[DifferenceKey]

@@ -26,9 +26,12 @@ Action = Literal[
     "fail-read",
     "timeout-read",
     "rbac",
+    "baseline",
     "change",
 ]
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
+BASELINE_ACTIONS: Final[tuple[Action, ...]] = ("rbac", "baseline")
+"""These trials report what the runs without faults have shown, so they need no run of their own."""
 NO_STALE_LISTS_SKIP_REASON: Final = "with old states, which its lists do not allow"
 
 _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
@@ -42,6 +45,7 @@ _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
     "fail-read": "The operator's read {} fails with 500.",
     "timeout-read": "The operator's read {} times out with 504.",
     "rbac": "Without any fault, the operator lacks the permission {}.",
+    "baseline": "The operator has an error without any fault.",
     "change": "Without any fault, a sample is changed and the change is reverted: {}.",
 }
 
@@ -52,6 +56,7 @@ class PlannedFault(Struct, frozen=True):
     - ``hold``: the kind whose watch events are withheld
     - an action in ``READ_ACTIONS``: a read request (see ``GeneratedNameNormalizer.describe_read``)
     - ``rbac``: a permission
+    - ``baseline``: a type of difference
     - ``change``: a ``SampleFieldChange``
     - any other action: a write request (see ``FaultInjectionPointNamer``)
     """

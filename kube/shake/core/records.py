@@ -48,6 +48,8 @@ class RecordedWrite(Struct, frozen=True, kw_only=True):
     """The fields that the write changed in an existing object."""
     is_conditional: bool = False
     """Whether the write specifies a resourceVersion. Only such writes can conflict."""
+    rejection: str = ""
+    """The error message, if validation or admission rejected the write."""
 
     @property
     def is_ok(self) -> bool:
@@ -77,6 +79,15 @@ class OperatorTiming(Struct, frozen=True, kw_only=True):
     """The longest time that the operator was idle after startup. For an operator that polls, this is its
     polling period.
     """
+
+
+class LoggedCrash(Struct, frozen=True):
+    """A panic or an exception in the operator's log."""
+
+    type: Literal["panic", "traceback"]
+    signature: str
+    """What stays the same when the crash recurs."""
+    message: str
 
 
 class UnfinishedReconcile(Struct, frozen=True, order=True):
@@ -123,6 +134,7 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The latest error for each of the test's objects that the operator keeps failing to reconcile."""
     unfinished: dict[ObjectRef, UnfinishedReconcile] = {}
     """The test's objects on which the operator has work left."""
+    crashes: tuple[LoggedCrash, ...] = ()
     requests: int = 0
     """The number of the operator's requests, without watches, Events and leader election."""
     requested_kinds: frozenset[str] = frozenset()

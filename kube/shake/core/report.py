@@ -37,7 +37,7 @@ class Outcome(Struct, frozen=True):
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
-    """A suspected operator bug: in two runs, the same injected fault changed the outcome in the same way."""
+    """A suspected operator bug: an error without faults, or a fault that changed the outcome twice in the same way."""
 
     trial: str
     """The name of the trial that injected the fault."""
@@ -66,7 +66,7 @@ class ShakeResult(Struct, kw_only=True, rename="camel"):
     """The result of ``kube shake``."""
 
     findings: list[Finding] = field(default_factory=list)
-    """The faults that changed the outcome reproducibly."""
+    """The errors without faults, and the faults that changed the outcome reproducibly."""
     planned: int = 0
     """The number of trials that were planned."""
     trials: int = 0
@@ -178,8 +178,12 @@ def format_section(heading: str, lines: Iterable[str]) -> str:
     return f"\n  {heading}:{body}" if body else ""
 
 
+def format_difference(difference: Difference) -> str:
+    return ": ".join(filter(None, (difference.what, difference.detail)))
+
+
 def format_finding(number: int, finding: Finding) -> str:
-    differences = [": ".join(filter(None, (each.what, each.detail))) for each in finding.differences]
+    differences = [format_difference(each) for each in finding.differences]
     return (
         f"Finding {number}{' (known)' * finding.is_known}: {finding.fault}"
         + format_section("Difference", _truncate_lines(differences, _MAX_DIFFERENCES_SHOWN))

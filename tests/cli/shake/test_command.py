@@ -141,6 +141,18 @@ def test_ctrl_c_ends_a_test_that_hangs(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_a_panic_is_printed_while_the_first_run_is_still_going(tmp_path: Path) -> None:
+    operator = (*OPERATOR[:2], f"echo 'Observed a panic in reconciler: nil map'; {OPERATOR[2]}")
+    with running(tmp_path, "--test", "sleep 600", "--", *operator) as process:
+        assert process.stderr is not None
+        said = process.stderr.readline()
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate()
+    assert said == "Finding without faults: the operator recovers from a panic: nil map\n"
+    assert "--replay baseline:panic" in output
+
+
+@pytest.mark.long
 def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
     with running(
         tmp_path, "--test", "true", "sh", "-c", "sleep 600 & echo $! > pids; echo no luck; exit 3"
