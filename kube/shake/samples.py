@@ -30,6 +30,7 @@ from kube.shake.core.changes import (
 )
 from kube.shake.core.installation import Json
 from kube.shake.core.oracles import SpecChangeTestRuns
+from kube.shake.core.progress import find_unfinished_reconciles, seconds_until_retry
 from kube.shake.core.records import RecordedRun
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
@@ -116,11 +117,29 @@ class SampleTestGenerator:
             await client.delete(sample.manifest)
         for sample in self._samples:
             try:
-                await client.wait_for_deletion(sample.manifest, timeout=self._timeout / 2)
+                await self._wait_for_deletion(client, sample)
             except TimeoutError as error:
                 raise ShakeSetupError(f"the sample {sample.ref} is not deleted: {error}") from None
         await _wait_for_test_checkpoint(client)
         await self.create_samples(client)
+
+    async def _wait_for_deletion(self, client: Client, sample: SampleCustomResource) -> None:
+        """Raises TimeoutError if the sample stays and the operator has announced no retry."""
+        retry = 0.0
+        while True:
+            try:
+                await client.wait_for_deletion(sample.manifest, timeout=retry + self._timeout / 2)
+            except TimeoutError:
+                manifest: Any = sample.manifest
+                if (left := await client.get(manifest, missing_ok=True)) is None:
+                    return
+                unfinished = find_unfinished_reconciles(
+                    [(sample.ref, serializer.encode(left))], {}, client.clock.now()
+                )
+                if not (retry := seconds_until_retry(unfinished)):
+                    raise
+            else:
+                return
 
     async def create_samples(self, client: Client) -> None:
         for sample in self._samples:
@@ -146,7 +165,7 @@ class SampleTestGenerator:
         """
         edit, fresh = RevertibleSampleEdit(self.changes[name]), None
         changed = await run(partial(self.run_change_test, edit))
-        if edit.after is not None and not changed.failure:
+        if edit.after is not None and changed.failure in (None, "never-settles"):
             fresh = await run(partial(self._create_samples_with_edit_applied, edit))
         return SpecChangeTestRuns(
             sample=edit.change.sample.ref,

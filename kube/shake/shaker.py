@@ -50,7 +50,11 @@ from kube.shake.core.plan import (
     interleave_fault_kinds,
     plan_faults,
 )
-from kube.shake.core.progress import explain_unfinished_change_trial, explain_unfinished_fault_trial
+from kube.shake.core.progress import (
+    explain_premature_difference,
+    explain_unfinished_change_trial,
+    explain_unfinished_fault_trial,
+)
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
     OUT_OF_BUDGET,
@@ -497,6 +501,10 @@ class FaultTrialRunner:
             # runs.
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
+                reasons = [oracles.explain_premature(second, each) for each in repeated]
+                if all(reasons):
+                    return "not confirmed", f"{repeated[0].what}, but {reasons[0]}"
+                repeated = [each for each, reason in zip(repeated, reasons, strict=True) if not reason]
                 obstacles = [oracles.find_obstacle(each, repeated) for each in (first, second)]
                 if all(obstacles):
                     return "not confirmed", f"{repeated[0].what}, but {obstacles[1]}"
@@ -551,10 +559,17 @@ class FaultTrialRunner:
         return has_other_pods_pending(truncate_baselines_to_checkpoint(run, self._baseline_runs), run)
 
     def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
-        return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
+        found = find_new_differences_after_fault(self._baseline_runs, run, self._masks)
+        return [each for each in found if not self._explain_premature(run, each)]
+
+    def _explain_premature(self, run: RecordedRun, difference: Difference) -> str:
+        expected = truncate_baselines_to_checkpoint(run, self._baseline_runs)
+        return explain_premature_difference(difference, run, expected, self._baseline_runs)
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean" or "not confirmed" for a run that showed no bug."""
+        if premature := find_new_differences_after_fault(self._baseline_runs, run, self._masks):
+            return "not confirmed", f"{premature[0].what}, but {self._explain_premature(run, premature[0])}"
         # If the run was unusual even before the fault, that could hide the fault's effect.
         if early := find_differences_before_fault(self._baseline_runs, run, self._masks):
             return "not confirmed", f"before the fault: {early[0].what}"

@@ -38,7 +38,11 @@ from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_seconds, slowest_operator_timing
 from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
-from kube.shake.core.progress import find_unfinished_reconciles
+from kube.shake.core.progress import (
+    find_unfinished_reconciles,
+    has_reconcile_in_progress,
+    seconds_until_retry,
+)
 from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
@@ -137,7 +141,7 @@ async def open_trial(
         async def create_program_under_test(code: Code, user: UserInfo) -> RestartableProgram:
             made: RestartableProgram
             if callable(code):
-                made = FunctionProgram(code, cluster.loopback, user)
+                made = FunctionProgram(code, cluster.loopback, user, cluster.client.clock)
             else:
                 folder = parts.enter_context(
                     TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True)
@@ -320,7 +324,13 @@ class FaultInjectionTrial:
 
     async def _compare_with_baseline(self) -> None:
         run = await self._capture_recorded_run()
-        can_compare = self._has_baseline_for_this_checkpoint() and not self._is_patient
+        retry, is_reconciling = (
+            seconds_until_retry(run.unfinished),
+            has_reconcile_in_progress(self._baseline_runs, run),
+        )
+        can_compare = self._has_baseline_for_this_checkpoint() and not (
+            self._is_patient or retry or is_reconciling
+        )
         if can_compare and not find_cluster_state_differences(self._baseline_runs, run, self._masks):
             self._machine.record_baseline_comparison(is_usual=True)
         else:
@@ -332,7 +342,11 @@ class FaultInjectionTrial:
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.record_baseline_comparison(
-                is_usual=False, timers=timers, period=period, is_backing_off=bool(run.reconcile_errors)
+                is_usual=False,
+                timers=max(timers, self._settings.timeout * is_reconciling),
+                period=period,
+                is_backing_off=bool(run.reconcile_errors),
+                retry=retry,
             )
 
     async def _compare_state_at_checkpoint(self) -> RecordedRun | None:

@@ -1,14 +1,18 @@
 """A trial is clean only if the operator has finished its work."""
 
+import asyncio
+import json
+from datetime import UTC, datetime
+from itertools import count
 from typing import Any
 
 import pytest
 
-from kube import Client, Controller
+from kube import ApiError, Client, Controller
 from kube.shake.core.report import exit_status, format_report
 from kube.testing import ShakeResult
 from tests.shake import test_samples
-from tests.shake.test_shaker import KILL, forever, put, shaken
+from tests.shake.test_shaker import KILL, forever, found, put, shaken
 
 pytestmark = pytest.mark.long
 
@@ -75,3 +79,91 @@ def test_a_generation_that_the_operator_has_not_observed_is_not_clean() -> None:
     result = test_samples.shaken(Controller("shops", reconcile).run, only="change:* spec.public to false")
     ((verdict, reason),) = verdicts(result)
     assert (verdict, "its observedGeneration is 1 instead of 3" in reason) == ("not confirmed", True)
+
+
+async def announce_retry(client: Client, seconds: float | None, retries: int = 1) -> None:
+    """Writes kopf's record of a failed handler, or removes it."""
+    due = datetime.fromtimestamp(client.clock.now() + (seconds or 0), UTC).isoformat()
+    record = json.dumps(
+        {"started": due, "delayed": due, "retries": retries, "success": False, "message": "no luck"}
+    )
+    await client.patch(
+        "shop", "shop", {"metadata": {"annotations": {"kopf.zalando.org/create": seconds and record}}}
+    )
+
+
+@pytest.mark.parametrize(
+    ("seconds", "failures", "verdict"),
+    [(60, 1, "clean"), (60, 3, "clean"), (3600, 1, "not confirmed"), (60, 10**6, "finding")],
+    ids=["one retry", "three retries", "in an hour", "it never succeeds"],
+)
+def test_an_announced_retry_is_waited_for(seconds: int, failures: int, verdict: str) -> None:
+    async def operator(client: Client) -> None:
+        await client.wait_for("shop", "shop", lambda _: True, timeout=None)
+        try:
+            await put(client, "first")
+        except ApiError:
+            for retries in range(1, failures + 1):
+                await announce_retry(client, seconds, retries)
+                await asyncio.sleep(seconds)
+            await put(client, "first")
+            await announce_retry(client, None)
+        await forever()
+
+    result = shaken_with_shop(operator, only="fail")
+    ((actual, reason),) = verdicts(result)
+    assert (actual, reason.endswith("raise --patience")) == (verdict, verdict == "not confirmed"), reason
+
+
+def test_the_generated_test_waits_for_the_retry_of_a_finalizer() -> None:
+    async def reconcile(_shop: Any, client: Client) -> None:
+        await put(client, "first")
+
+    async def clean_up(_shop: Any, client: Client) -> None:
+        try:
+            await client.delete("cm", "first", missing_ok=True)
+        except ApiError:
+            await announce_retry(client, 60)
+            await asyncio.sleep(60)
+            await client.delete("cm", "first")
+
+    controller = Controller("shops", reconcile, finalizers={"example.com/first": clean_up})
+    assert verdicts(test_samples.shaken(controller.run, only="fail:delete *")) == [("clean", "")]
+
+
+@pytest.mark.parametrize(("seconds", "verdict"), [(40, "clean"), (3600, "not confirmed")])
+def test_a_status_is_not_compared_while_it_says_reconciling(seconds: int, verdict: str) -> None:
+    async def operator(client: Client) -> None:
+        shop = await client.wait_for("shop", "shop", lambda _: True, timeout=None)
+        if not await put(client, "first"):
+            await client.set_condition(shop, "Reconciling", True)
+            await asyncio.sleep(seconds)
+        await client.set_condition(await client.get("shop", "shop"), "Reconciling", False)
+        await forever()
+
+    ((actual, reason),) = verdicts(shaken_with_shop(operator, only=KILL))
+    assert (actual, "its condition Reconciling is true" in reason) == (verdict, verdict != "clean"), reason
+
+
+@pytest.mark.parametrize("symptom", ["error", "not ready", "restless"])
+def test_a_value_that_fails_on_a_fresh_object_too_is_no_finding(symptom: str) -> None:
+    attempts = count()
+
+    async def reconcile(shop: Any, client: Client) -> None:
+        if shop.spec["currency"] == "euro":
+            await put(client, "rates")
+            await client.patch(shop, {"status": {"conditions": None, "attempt": None}}, subresource="status")
+        elif symptom == "error":
+            raise OSError("unknown currency")
+        elif symptom == "not ready":
+            await client.set_condition(shop, "Ready", False)
+        else:
+            await asyncio.sleep(0.3)
+            await client.patch(shop, {"status": {"attempt": next(attempts)}}, subresource="status")
+
+    # The generated test makes the first change that it can, which is not this one.
+    result = test_samples.shaken(
+        Controller("shops", reconcile).run, only="change:* set spec.currency *", timeout=5
+    )
+    assert found(result) == [], format_report(result)
+    assert len(result.rejected) == (symptom == "restless")

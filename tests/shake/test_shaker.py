@@ -68,6 +68,7 @@ def test_the_report_fails_the_test_and_has_each_difference_once() -> None:
         "    lose-answer:create ConfigMap default/first\n"
         "  Replay:\n"
         f"    shake(..., only='{KILL}')\n\n"
+        "If the operator would have repaired the state later, as after a long back-off, raise --patience.\n"
         "Left out 4 trials: 2 with old states, which its lists do not allow, 2 by --only.\n"
         "1 finding in 4 trials"
     )

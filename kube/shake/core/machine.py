@@ -188,7 +188,13 @@ class TrialStateMachine:
                 raise RunFailedError("never-settles")
 
     def record_baseline_comparison(
-        self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0, is_backing_off: bool = False
+        self,
+        *,
+        is_usual: bool,
+        timers: float = 0.0,
+        period: float = 0.0,
+        is_backing_off: bool = False,
+        retry: float = 0.0,
     ) -> None:
         """Records the result of a COMPARE command.
 
@@ -196,7 +202,13 @@ class TrialStateMachine:
         - ``timers``: for how many seconds pending timers may still change the state.
         - ``period``: the operator's measured polling period.
         - ``is_backing_off``: whether the operator keeps failing to reconcile an object.
+        - ``retry``: the seconds until a retry that the operator has announced.
         """
+        if retry:
+            timers, self._deadline = (
+                max(timers, retry),
+                max(self._deadline, self._now + retry + self._timeout),
+            )
         self._is_backing_off = is_backing_off
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)

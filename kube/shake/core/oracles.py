@@ -25,6 +25,7 @@ from kube.shake.core.installation import Json
 from kube.shake.core.judge import find_cluster_state_differences, find_new_rbac_denials
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
+from kube.shake.core.progress import explain_premature_difference, list_conditions
 from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
 from kube.shake.core.scheduling import LOST_RACE_REASON, has_other_pods_pending
 
@@ -87,6 +88,18 @@ class UpdateVersusCreateComparer:
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
         ]
         return [each for each in found[-1] if all(each.key in {one.key for one in other} for other in found)]
+
+    def explain_premature(self, experiment: SpecChangeTestRuns, difference: Difference) -> str:
+        """Returns why the difference may vanish when the operator has finished its work, or ""."""
+        changed, step = experiment.changed, difference.key.step
+        if not step:
+            return ""
+        reached, expected = (
+            (changed.states[1], experiment.fresh) if step == "change" else (changed, changed.states[0])
+        )
+        return explain_premature_difference(
+            difference, reached, [expected] if expected else [], self._learned
+        )
 
     def find_obstacle(self, experiment: SpecChangeTestRuns, found: Sequence[Difference]) -> str:
         """Describes what may explain ``found`` without a bug in the operator, or returns ""."""
@@ -153,9 +166,11 @@ class UpdateVersusCreateComparer:
             if run is not None:
                 yield from find_new_rbac_denials(self._learned, run)
                 yield from self._find_new_panics(run)
-                if run.failure:
+                if run.failure and not (run.failure == "never-settles" and _never_settles(fresh)):
                     yield new_difference(run.failure, detail=run.failure_detail)
                     return
+        if changed.failure:
+            return
         if (
             fresh is not None
             and not is_change_rejected(experiment)
@@ -249,11 +264,15 @@ def _count_error_keywords_in_status(sample: ObjectRef, run: RecordedRun) -> int:
     return len(_REJECTION_KEYWORDS.findall(msgspec.json.encode(texts)))
 
 
+def _never_settles(run: RecordedRun | None) -> bool:
+    return run is not None and run.failure == "never-settles"
+
+
 def is_change_rejected(experiment: SpecChangeTestRuns) -> bool:
     """Returns whether a test's spec change was rejected, either by the API server or by the operator through
-    an error in the object's status.
+    an error in the object's status. A change that ends the run without being a finding counts as rejected.
     """
-    if not experiment.is_accepted:
+    if not experiment.is_accepted or experiment.changed.failure:
         return True
     before, after = experiment.changed.checkpoints[:2]
     return _count_error_keywords_in_status(experiment.sample, after) > _count_error_keywords_in_status(
@@ -284,6 +303,18 @@ def _spec_also_fails_on_new_object(sample: ObjectRef, changed: RecordedRun, fres
         )
         return any((each["kind"], each["name"]) == (sample.kind, sample.name) for each in owners)
 
+    def is_sample_unready(run: RecordedRun) -> bool:
+        statuses = (
+            each.get("status")
+            for each in _decode_objects(run, sample.kind)
+            if each["metadata"]["name"] == sample.name
+        )
+        return any(
+            each.get("type") in ("Ready", "Available") and each.get("status") == "False"
+            for status in statuses
+            for each in list_conditions(status)
+        )
+
     def failure_indicators(run: RecordedRun) -> tuple[int, ...]:
         return (
             _count_unready_pods(run),
@@ -291,6 +322,9 @@ def _spec_also_fails_on_new_object(sample: ObjectRef, changed: RecordedRun, fres
             any(each.get("reason") == "FailedCreate" for each in _decode_objects(run, "Event")),
             _count_error_keywords_in_status(sample, run),
             not sample_has_dependents(run),
+            is_sample_unready(run),
+            sample in run.unfinished,
+            _never_settles(run),
         )
 
     return any(

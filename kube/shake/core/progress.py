@@ -11,9 +11,12 @@ from typing import Any, Final
 
 import msgspec
 
+from kube.shake.core.differences import Difference, get_object_ref, is_below_field
 from kube.shake.core.installation import Json
 from kube.shake.core.records import ObjectRef, RecordedRun, UnfinishedReconcile
 
+_MAX_RETRY_SECONDS: Final = 120.0
+"""A run waits for an announced retry that is due within this time. kopf's default is 60 s."""
 _MAX_HANDLER_RETRIES: Final = 3
 """A kopf handler that has failed more often than this is not expected to succeed any more."""
 
@@ -55,8 +58,7 @@ def _iter_signs_of_pending_work(obj: Json, now: float) -> Iterator[UnfinishedRec
     group = obj.get("apiVersion", "").rpartition("/")[0]
     if "." not in group or "deletionTimestamp" in metadata:
         return
-    conditions = status.get("conditions")
-    for condition in map(_as_dict, conditions if isinstance(conditions, list) else ()):
+    for condition in list_conditions(status):
         if condition.get("type") in ("Reconciling", "Progressing") and condition.get("status") == "True":
             yield UnfinishedReconcile("condition", condition["type"])
     observed, generation = status.get("observedGeneration"), metadata.get("generation", 0)
@@ -75,9 +77,59 @@ def _iter_handler_progress(metadata: Json, status: Json) -> Iterator[_HandlerPro
                 yield msgspec.convert(record, _HandlerProgress)
 
 
+def list_conditions(status: Any) -> list[Json]:
+    conditions = _as_dict(status).get("conditions")
+    return [*map(_as_dict, conditions)] if isinstance(conditions, list) else []
+
+
 def _as_dict(value: Any) -> Json:
     """A custom resource's status may have any shape."""
     return value if isinstance(value, dict) else {}
+
+
+def seconds_until_retry(unfinished: Mapping[ObjectRef, UnfinishedReconcile]) -> float:
+    """Returns how long to wait for the retries that the operator has announced, or 0."""
+    return max(
+        (each.retry_seconds for each in unfinished.values() if each.retry_seconds <= _MAX_RETRY_SECONDS),
+        default=0.0,
+    )
+
+
+def has_reconcile_in_progress(baseline: Sequence[RecordedRun], run: RecordedRun) -> bool:
+    """Returns whether a status says that a reconcile is in progress. A sign that has outlasted the wait in an
+    earlier state does not count, so that an operator that always shows it is waited for only once.
+    """
+    earlier = (*run.checkpoints, *(state for each in baseline for state in each.states))
+    lasting = {(ref, sign.cause) for state in earlier for ref, sign in state.unfinished.items()}
+    return any(
+        sign.cause in ("condition", "generation") and (ref, sign.cause) not in lasting
+        for ref, sign in run.unfinished.items()
+    )
+
+
+def explain_premature_difference(
+    difference: Difference,
+    reached: RecordedRun,
+    expected: Sequence[RecordedRun],
+    baseline: Sequence[RecordedRun],
+) -> str:
+    """Returns why a difference between two states may vanish when the operator has finished its work, or ""."""
+    key = difference.key
+    if key.type in ("rbac", "panic", "operator-ends", "recreated", "deleted"):
+        return ""
+    for ref, sign in sorted(reached.unfinished.items()):
+        if sign.retry_seconds:
+            remedy = ", and the timeouts of the test" * (reached.failure == "test-fails")
+            return describe_unfinished(ref, sign) + remedy
+    if not is_below_field(key, "status."):
+        return ""
+    ref = get_object_ref(key)
+    signs = [each.unfinished[ref] for each in expected if ref in each.unfinished]
+    # A lasting error or an old observedGeneration that only this trial has is the bug itself.
+    if (own := reached.unfinished.get(ref)) is not None and own.cause == "condition":
+        signs.append(own)
+    steady = _find_steady_conditions(baseline)
+    return next((describe_unfinished(ref, sign) for sign in signs if (ref, sign) not in steady), "")
 
 
 def find_never_finished(states: Sequence[RecordedRun]) -> dict[ObjectRef, UnfinishedReconcile]:
@@ -159,4 +211,4 @@ def describe_unfinished(ref: ObjectRef, sign: UnfinishedReconcile) -> str:
         "condition": f"its condition {sign.detail} is true",
         "generation": f"its observedGeneration is {sign.detail}",
     }
-    return f"the reconcile of {ref} has not finished: {evidence[sign.cause]}; raise --patience to wait longer"
+    return f"the reconcile of {ref} has not finished: {evidence[sign.cause]}; raise --patience"
