@@ -83,4 +83,5 @@ nav:
   - Scheduler design: docs/design/scheduler-design.md
   - Controller design: docs/design/controllers-design.md
   - Node design: docs/design/node-design.md
+  - kube shake design: docs/design/shake-design.md
   - Simulation testing: docs/design/simulation-testing.md
