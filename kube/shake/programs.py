@@ -51,6 +51,9 @@ class RestartableProgram(Protocol):
     async def start(self) -> None:
         """Raises ShakeSetupError if the program can't be started."""
 
+    def set_environment_variable(self, name: str, value: str) -> None:
+        """Takes effect at the next start, if the program is a process."""
+
     def kill(self) -> None:
         """Kills the program immediately, without letting it clean up."""
 
@@ -108,6 +111,9 @@ class SubprocessProgram(RestartableProgram):
                 )
             except OSError as error:
                 raise ShakeSetupError(f"cannot start {self._words[0]}: {error.strerror}") from None
+
+    def set_environment_variable(self, name: str, value: str) -> None:
+        self._environment[name] = value
 
     def kill(self) -> None:
         if (process := self._process) is not None:

@@ -78,9 +78,10 @@ from kube.shake.trial import (
 )
 
 _MAX_ATTEMPTS_ON_LEASE_LOSS: Final = 5
-_NO_STALE_TRIAL_NOTE: Final = (
-    "There was no stale trial, because the operator never lists with resourceVersion=0. Informers of client-go 0.35 and later "
-    "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
+_NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
+_PLAIN_LISTS_CAVEAT: Final = (
+    " The trial ran with KUBE_FEATURE_WatchListClient=false, and the finding depends on it: only an operator "
+    "that does not use streaming lists, or a cluster without them, can get into this state."
 )
 _LOST_LEASE_LOG_PATTERN: Final = re.compile(r"leader ?election lost")
 """The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
@@ -236,7 +237,7 @@ class FaultTrialRunner:
             deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
         )
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
-        self.result.planned = len(faults)
+        self.result.planned, impossible = len(faults), set[str]()
         self._on_progress(self.result)
 
         async def verify_baseline() -> None:
@@ -258,9 +259,11 @@ class FaultTrialRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # "not run" means that the API server or the operator rejected the trial's spec change.
+                # "not run" means that the trial has turned out to be impossible.
                 if verdict == "not run":
-                    self.result.rejected.append(str(fault))
+                    impossible.add(str(fault))
+                    if fault.action == "change":
+                        self.result.rejected.append(str(fault))
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
                     continue
@@ -294,7 +297,7 @@ class FaultTrialRunner:
             reason = "an error has stopped the trials"
             raise
         finally:
-            decided = {each.trial for each in self.result.outcomes} | {*self.result.rejected}
+            decided = {each.trial for each in self.result.outcomes} | impossible
             for name in map(str, faults):
                 if name not in decided:
                     record_trial_outcome(self.result, Outcome(name, "not run", reason))
@@ -526,6 +529,13 @@ class FaultTrialRunner:
         """
         if isinstance(first, SpecChangeTestRuns):
             return await self._evaluate_spec_change_trial(fault, first)
+        # The operator ignores client-go's feature gates, so it can't be given an old state after all.
+        if (
+            fault.action == "stale"
+            and first.streams_lists
+            and not (first.accepts_stale_lists or first.failure)
+        ):
+            return "not run", NO_STALE_LISTS_SKIP_REASON
         # the fault was never injected, possibly due to a race, so repeat the trial once
         if first.fault_at is None:
             first = await self._run_trial(fault)
@@ -595,9 +605,12 @@ class FaultTrialRunner:
         return "finding", found[0].what
 
     def _add_finding(self, fault: PlannedFault, run: RecordedRun, found: list[Difference]) -> Finding:
+        needs_plain_lists = fault.action == "stale" and any(
+            each.streams_lists for each in self._baseline_runs
+        )
         finding = Finding(
             trial=str(fault),
-            fault=fault.description,
+            fault=fault.description + _PLAIN_LISTS_CAVEAT * needs_plain_lists,
             differences=found,
             writes=format_writes_around_fault(run),
             log=run.log.splitlines()[-LOG_LINES:],

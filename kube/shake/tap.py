@@ -82,7 +82,7 @@ class RequestInterceptor:
         self.requests = 0
         self.requested_kinds: set[str] = set()
         self.watches: set[str] = set()
-        self.accepts_stale_lists = False
+        self.accepts_stale_lists = self.streams_lists = False
         self.locks: set[tuple[str, str, str]] = set()
         """The (resource, namespace, name) of each leader election lock that the operator has written."""
         self.gate: asyncio.Event | None = None
@@ -149,6 +149,7 @@ class RequestInterceptor:
         if watch is not None:
             if by == "operator":
                 self.watches.add(request.resource.kind)
+                self.streams_lists |= bool(request.options.send_initial_events)
                 if request.resource.kind in self._injection.lagging:
                     self._delay_watch(watch)
             return await send()

@@ -238,6 +238,9 @@ class FaultInjectionTrial:
             )
         self._tap.secrets |= collect_strings_to_redact(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
+        # A restarted informer's streaming list is a consistent read, so no cluster can make it stale.
+        if self._injection.action == "stale" and any(each.streams_lists for each in self._baseline_runs):
+            self._operator.set_environment_variable("KUBE_FEATURE_WatchListClient", "false")
         try:
             await self._operator.start()
             while (
@@ -440,6 +443,7 @@ class FaultInjectionTrial:
             watches=frozenset(tap.watches),
             refusals=tap.rbac_denials,
             accepts_stale_lists=tap.accepts_stale_lists,
+            streams_lists=tap.streams_lists and not callable(self._settings.operator),
             fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redact_secrets(detail),

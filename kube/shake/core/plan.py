@@ -239,7 +239,10 @@ def _iter_faults_for_operator_write(
     # test has just changed the spec.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
-        yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_STALE_LISTS_SKIP_REASON
+        yield (
+            PlannedFault("stale", point),
+            rank if run.accepts_stale_lists or run.streams_lists else NO_STALE_LISTS_SKIP_REASON,
+        )
 
 
 def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:

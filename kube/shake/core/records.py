@@ -125,6 +125,8 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The operator's requests that RBAC denied, such as ``create deployments.apps in default``."""
     accepts_stale_lists: bool = False
     """Whether the operator sent a list request with ``resourceVersion=0``."""
+    streams_lists: bool = False
+    """Whether the operator, as a process, filled a cache with a streaming list, which is never stale."""
     fault_at: int | None = None
     """The number of writes before the fault was injected, or None if no fault was injected."""
     failure: RunFailure | None = None

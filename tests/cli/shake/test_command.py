@@ -112,6 +112,46 @@ def test_a_finding_and_its_replay(tmp_path: Path) -> None:
     assert "ConfigMap default/second is missing" in output
 
 
+STREAMING = (
+    CARELESS.partition('if create("first")')[0]
+    + """
+headers, path = {"Authorization": f"Bearer {value('token')}"}, "/api/v1/namespaces/default/configmaps"
+if os.environ.get("KUBE_FEATURE_WatchListClient") == "false" and "IGNORES_GATES" not in os.environ:
+    server.request("GET", f"{path}?resourceVersion=0", headers=headers)
+    cache = [each["metadata"]["name"] for each in json.load(server.getresponse())["items"]]
+else:
+    query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
+    server.request("GET", f"{path}?{query}", headers=headers)
+    events, cache = server.getresponse(), []
+    while (event := json.loads(events.readline()))["type"] == "ADDED":
+        cache.append(event["object"]["metadata"]["name"])
+    events.close()
+    server.close()
+if "first" not in cache and not create("first"):
+    create("duplicate")
+signal.pause()
+"""
+)
+
+
+@pytest.mark.long
+def test_streaming_lists_are_turned_off_for_stale_trials(tmp_path: Path) -> None:
+    (tmp_path / "streaming.py").write_text(STREAMING)
+    operator = (*OPERATOR[:2], OPERATOR[2].replace("careless", "streaming"))
+    with running(tmp_path, "--test=true", "--only=stale", "--", *operator) as process:
+        output, _ = process.communicate()
+    assert (process.returncode, "ConfigMap default/duplicate is left over" in output) == (1, True), output
+    assert "KUBE_FEATURE_WatchListClient=false, and the finding depends on it" in output
+
+    with running(
+        tmp_path, "--test=true", "--only=stale", "--", "env", "IGNORES_GATES=1", *operator
+    ) as process:
+        output, _ = process.communicate()
+    assert (process.returncode, "1 with old states, which its lists do not allow" in output) == (3, True), (
+        output
+    )
+
+
 @pytest.mark.long
 def test_the_plan_is_listed(tmp_path: Path) -> None:
     with running(tmp_path, "--test", "true", "--only", "kill", "--list", "--", *OPERATOR) as process:
