@@ -105,7 +105,7 @@ def test_an_announced_retry_is_waited_for(seconds: int, failures: int, verdict: 
         except ApiError:
             for retries in range(1, failures + 1):
                 await announce_retry(client, seconds, retries)
-                await asyncio.sleep(seconds)
+                await asyncio.sleep(seconds + 2)  # the handler takes a moment
             await put(client, "first")
             await announce_retry(client, None)
         await forever()

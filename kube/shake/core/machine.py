@@ -205,10 +205,8 @@ class TrialStateMachine:
         - ``retry``: the seconds until a retry that the operator has announced.
         """
         if retry:
-            timers, self._deadline = (
-                max(timers, retry),
-                max(self._deadline, self._now + retry + self._timeout),
-            )
+            timers = max(timers, self._quiet_seconds + retry)  # timers count from the last change
+            self._deadline = max(self._deadline, self._now + retry + self._timeout)
         self._is_backing_off = is_backing_off
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
