@@ -19,6 +19,7 @@ from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
 from kube.shake.core.baseline import judge_baseline_run
+from kube.shake.core.connections import describe_unreachable_addresses
 from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.judge import (
     find_differences,
@@ -152,6 +153,7 @@ class FaultTrialRunner:
                 )
             self.result.notes += describe_unschedulable_pods(self._baseline_runs)
             self.result.notes += describe_failing_reconciles(self._baseline_runs)
+            self.result.notes += describe_unreachable_addresses(self._baseline_runs, self._masks)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:

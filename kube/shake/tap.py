@@ -4,7 +4,7 @@ that run's fault. It uses the same hook as the fault injection in ``kube.testing
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
@@ -28,6 +28,7 @@ from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.shake.core.backoff import find_failing_reconciles
+from kube.shake.core.connections import build_address_finder
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.masks import (
     LEADER_ELECTION_ANNOTATION,
@@ -118,10 +119,13 @@ class RequestInterceptor:
     def rbac_denials(self) -> frozenset[str]:
         return frozenset(self._forbidden - self._authorized)
 
-    def find_reconcile_errors(self) -> dict[ObjectRef, str]:
+    def find_reconcile_errors(self, stored: Iterable[ObjectRef]) -> dict[ObjectRef, str]:
         """Returns the latest error for each of the test's objects that the operator keeps failing to reconcile."""
-        read = self._operator.read_output
-        return find_failing_reconciles(self.test_objects, read(), read(self._log_offset))
+        read, find_address = (
+            self._operator.read_output,
+            build_address_finder(stored, self._masks, self.suffixes),
+        )
+        return find_failing_reconciles(self.test_objects, read(), read(self._log_offset), find_address)
 
     def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(

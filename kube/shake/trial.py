@@ -397,7 +397,8 @@ class FaultInjectionTrial:
 
     async def _trigger_pending_retries(self) -> None:
         """Sends the operator a watch event for each object in back-off, so that it retries now."""
-        objects, failing = await self._list_stored_objects(), self._tap.find_reconcile_errors()
+        objects = await self._list_stored_objects()
+        failing = self._tap.find_reconcile_errors(ref for ref, _, _ in objects)
         uids = {metadata.uid for ref, metadata, _ in objects if ref in failing}
         # The retry must not be measured as the operator's polling period.
         self._meter.record_change(by_operator=False)
@@ -423,7 +424,7 @@ class FaultInjectionTrial:
 
     async def _capture_recorded_run(self, failure: RunFailure | None = None, detail: str = "") -> RecordedRun:
         tap, objects = self._tap, await self._list_stored_objects()
-        errors = tap.find_reconcile_errors()
+        errors = tap.find_reconcile_errors(ref for ref, _, _ in objects)
         of_test = ((ref, stored.value) for ref, _, stored in objects if ref in tap.test_objects)
         unfinished = find_unfinished_reconciles(of_test, errors, self.cluster.client.clock.now())
         return RecordedRun(

@@ -44,9 +44,11 @@ def test_an_operator_that_hangs_after_its_restart_is_not_clean() -> None:
     assert (verdicts(result), exit_status(result)) == ([("not confirmed", reason)], 3)
 
 
-def test_a_controller_that_never_reaches_its_database_is_not_clean() -> None:
+@pytest.mark.parametrize("seconds", [0, 5], ids=["at once", "after a timeout"])
+def test_a_controller_that_never_reaches_its_database_is_not_clean(seconds: int) -> None:
     async def reconcile(_shop: Any, client: Client) -> None:
         await put(client, "first")
+        await asyncio.sleep(seconds)
         raise OSError("dial tcp: lookup shop.default.svc: no such host")
 
     result = shaken_with_shop(Controller("shops", reconcile).run, only=KILL)
@@ -54,6 +56,7 @@ def test_a_controller_that_never_reaches_its_database_is_not_clean() -> None:
         "the reconcile of Shop default/shop keeps failing: dial tcp: lookup shop.default.svc: no such host"
     )
     assert (verdicts(result), exit_status(result)) == ([("not confirmed", reason)], 3)
+    assert "The operator could not reach shop.default.svc, because" in format_report(result)
 
 
 @pytest.mark.parametrize("hangs", [False, True])

@@ -5,7 +5,7 @@ its state is not final.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from kube.shake.core.records import ObjectRef, RecordedRun
@@ -21,11 +21,17 @@ _RETRIES: Final = re.compile(r"\bretries=(\d{1,9})\b")
 _ERROR_MESSAGE: Final = re.compile(r'\berr(?:or)?"?[:=] ?"((?:[^"\\]|\\.)*)"')
 
 
-def find_failing_reconciles(refs: Iterable[ObjectRef], log: str, recent_log: str) -> dict[ObjectRef, str]:
+def find_failing_reconciles(
+    refs: Iterable[ObjectRef],
+    log: str,
+    recent_log: str,
+    is_permanent: Callable[[str], object] = lambda _: False,
+) -> dict[ObjectRef, str]:
     """Returns the latest error for each of ``refs`` whose reconcile has failed repeatedly, and also recently.
 
     ``recent_log`` is the part of ``log`` after the operator's last write. An earlier error may have been
-    resolved by that write.
+    resolved by that write. ``is_permanent`` recognizes a line whose error no retry can resolve. One such line is
+    enough, because each attempt may take many seconds to time out.
     """
     errors, recent_errors = _reconcile_errors(log), _reconcile_errors(recent_log)
     failing = {}
@@ -34,7 +40,8 @@ def find_failing_reconciles(refs: Iterable[ObjectRef], log: str, recent_log: str
         if not recent:
             continue
         retries = _RETRIES.search(recent[-1])
-        if (int(retries[1]) + 1 if retries else len(_lines_about(ref, errors))) >= _MIN_FAILURES:
+        failures = int(retries[1]) + 1 if retries else len(_lines_about(ref, errors))
+        if failures >= _MIN_FAILURES or is_permanent(recent[-1]):
             message = _ERROR_MESSAGE.search(recent[-1])
             failing[ref] = message[1] if message else recent[-1]
     return failing

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.shake.core.connections import find_failed_connections
+from kube.shake.core.connections import build_address_finder, find_failed_connections
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.records import ObjectRef, RecordedRun
 
@@ -30,6 +30,23 @@ def failures_in(log: str) -> dict[str, str]:
 )
 def test_only_failed_connections_into_the_cluster_count(line: str, counts: bool) -> None:
     assert [*failures_in(line).values()] == [line] * counts
+
+
+@pytest.mark.parametrize(
+    ("line", "address"),
+    [
+        ("12:00:01 dial tcp 10.244.0.7:8080: connect: no route to host", "10.244.0.7:8080"),
+        (
+            "lookup db-0.db.shop.svc.cluster.local on 10.96.0.10:53: no such host",
+            "db-0.db.shop.svc.cluster.local",
+        ),
+        ('Get "http://db:80/a": dial tcp: lookup db: no such host', "db:80"),
+        ('failed calling webhook "a": dial tcp 10.96.0.5:443: connection refused', ""),
+    ],
+)
+def test_the_address_is_named(line: str, address: str) -> None:
+    masks = VolatileFieldMasks(ranges=["10.244.0.0/16", "10.96.0.0/12"])
+    assert build_address_finder([ObjectRef("Service", "shop", "db")], masks, ())(line) == address
 
 
 def test_the_same_error_has_the_same_key_in_another_run() -> None:
