@@ -213,14 +213,14 @@ def format_report(result: ShakeResult) -> str:
         )
     lines += result.notes
     lines += format_skipped_trials(result)
+    if gap := describe_coverage_gap(result):
+        lines.append(gap)
     undecided = []
     for verdict in ("not confirmed", "not reached", "not run"):
         named = [each for each in result.outcomes if each.verdict == verdict and each.reason != OUT_OF_BUDGET]
         if named:
             lines += [f"{verdict.capitalize()}:", *(f"  {each.trial} ({each.reason})" for each in named)]
             undecided.append(f", {len(named)} {verdict}")
-    if gap := describe_coverage_gap(result):
-        lines.append(gap)
     trials = format_count(result.planned, "trial")
     if result.trials < result.planned:
         trials = f"{result.trials} of {trials}"

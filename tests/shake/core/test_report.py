@@ -50,9 +50,9 @@ UNDECIDED = (
 def test_undecided_trials_are_named() -> None:
     result = result_of(CLEAN, *UNDECIDED)
     assert format_report(result).splitlines() == [
+        "Too little was checked: no trial of fail had a verdict. Choose the faults with --only.",
         *("Not confirmed:", "  fail:c (once)", "Not reached:", "  fail:d (no write)"),
         *("Not run:", "  fail:e (interrupted)"),
-        "Too little was checked: no trial of fail had a verdict. Choose the faults with --only.",
         "No findings in 3 of 4 trials, 1 not confirmed, 1 not reached, 1 not run, 0 s.",
     ]
     assert [exit_status(each) for each in (result_of(CLEAN), result, result_of(FOUND, *UNDECIDED))] == [
