@@ -271,6 +271,9 @@ class FunctionProgram(RestartableProgram):
             return traceback.format_exception_only(error)[0].splitlines()[0]
         return ""
 
+    def set_environment_variable(self, name: str, value: str) -> None:
+        pass  # the function shares the caller's environment
+
     def kill(self) -> None:
         if self._running is not None:
             task, connection = self._running
