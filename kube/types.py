@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from kube.sdk.objects import Object, Source, Target
     from kube.sdk.pods.streams import PodStreams
     from kube.sdk.reconciler import Reconcile, WatchPredicate
-    from kube.shake.core.judge import Difference
+    from kube.shake.core.differences import Difference, DifferenceKey
     from kube.simulation.scenario.inputs.files import LoadedScenario
     from kube.simulation.scenario.ledger import LedgerEntry
     from kube.simulation.scenario.measuring.collector import PodStage
@@ -112,7 +112,8 @@ else:
         "Connection": "kube.client.kubeconfig.connection",
         "ControlPlaneLoss": "kube.simulation.scenario.result",
         "CrdOptions": "kube.client.classes.model",
-        "Difference": "kube.shake.core.judge",
+        "Difference": "kube.shake.core.differences",
+        "DifferenceKey": "kube.shake.core.differences",
         "DrainImpact": "kube.simulation.scenario.result",
         "Duration": "kube.apimachinery.time",
         "EventRecorder": "kube.client.events",
@@ -214,6 +215,7 @@ __all__ = [
     "ControlPlaneLoss",
     "CrdOptions",
     "Difference",
+    "DifferenceKey",
     "DrainImpact",
     "Duration",
     "EventRecorder",

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from itertools import count, zip_longest
+from itertools import count
 from math import inf
 from typing import Any, Final
 
@@ -18,20 +18,19 @@ from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
+from kube.shake.core.baseline import judge_baseline_run
+from kube.shake.core.connections import describe_unreachable_addresses
+from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.judge import (
-    Difference,
     find_differences,
     find_differences_before_fault,
     find_new_differences_after_fault,
-    find_new_rbac_denials,
     truncate_baselines_to_checkpoint,
 )
-from kube.shake.core.machine import HIDDEN_STATE_TIMEOUT_MESSAGE
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import (
-    AFTER_REVERT_PREFIX,
     HISTORY_PATTERNS,
     SpecChangeTestRuns,
     UpdateVersusCreateComparer,
@@ -44,15 +43,21 @@ from kube.shake.core.pace import (
     slowest_operator_timing,
 )
 from kube.shake.core.plan import (
+    BASELINE_ACTIONS,
     NO_STALE_LISTS_SKIP_REASON,
     FaultTrialPlan,
     PlannedFault,
     filter_and_shard_plan,
+    interleave_fault_kinds,
     plan_faults,
+)
+from kube.shake.core.progress import (
+    explain_premature_difference,
+    explain_unfinished_change_trial,
+    explain_unfinished_fault_trial,
 )
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
-    NOTHING_CHECKED,
     OUT_OF_BUDGET,
     Finding,
     Outcome,
@@ -74,9 +79,10 @@ from kube.shake.trial import (
 )
 
 _MAX_ATTEMPTS_ON_LEASE_LOSS: Final = 5
-_NO_STALE_TRIAL_NOTE: Final = (
-    "There was no stale trial, because the operator never lists with resourceVersion=0. Informers of client-go 0.35 and later "
-    "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
+_NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
+_PLAIN_LISTS_CAVEAT: Final = (
+    " The trial ran with KUBE_FEATURE_WatchListClient=false, and the finding depends on it: only an operator "
+    "that does not use streaming lists, or a cluster without them, can get into this state."
 )
 _LOST_LEASE_LOG_PATTERN: Final = re.compile(r"leader ?election lost")
 """The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
@@ -88,17 +94,23 @@ class _IncompleteBaselineError(Exception):
 
 class FaultTrialRunner:
     """Runs the baseline runs and the trials. After each trial, it updates ``result`` and calls
-    ``on_progress``, so partial results survive an interruption.
+    ``on_progress``, so partial results survive an interruption. It calls ``on_baseline_error`` as soon as
+    a run without faults shows a new error.
 
     The constructor raises ValueError for an invalid ``ignore`` pattern. The methods raise ShakeSetupError.
     """
 
     def __init__(
-        self, settings: ShakeSettings, on_progress: Callable[[ShakeResult], None] = lambda _: None
+        self,
+        settings: ShakeSettings,
+        on_progress: Callable[[ShakeResult], None] = lambda _: None,
+        on_baseline_error: Callable[[Difference], None] = lambda _: None,
     ) -> None:
-        self.result = ShakeResult()
+        self.result = ShakeResult(min_coverage=settings.min_coverage)
         self._settings = settings
         self._on_progress = on_progress
+        self._on_baseline_error = on_baseline_error
+        self._is_test_generated = settings.test is None
         self._masks = VolatileFieldMasks(settings.ignore)
         self._jobs = settings.jobs
         self._snapshot: object = None
@@ -108,8 +120,7 @@ class FaultTrialRunner:
         self._samples = SampleTestGenerator((), settings.timeout)
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
-        self._refused: RecordedRun | None = None
-        """The latest baseline run in which RBAC denied a request."""
+        self._baseline_findings: dict[PlannedFault, Finding] = {}
 
     @property
     def expected_seconds(self) -> float:
@@ -142,20 +153,37 @@ class FaultTrialRunner:
                 )
             self.result.notes += describe_unschedulable_pods(self._baseline_runs)
             self.result.notes += describe_failing_reconciles(self._baseline_runs)
+            self.result.notes += describe_unreachable_addresses(self._baseline_runs, self._masks)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
-            if self._refused is None or self.result.planned:
+            if self.result.planned or all(each.action != "rbac" for each in self._baseline_findings):
                 raise
-            self._report_rbac_denials(self._refused, error)
+            self._report_failure_due_to_rbac(error)
         finally:
             self.result.notes += self._noise.suggest_ignores()
             self.result.seconds = round(now() - begin, 1)
 
-    def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports a finding for each request that RBAC denied. ``run`` is a fault-free run that failed."""
-        for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
-            record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
+    def _judge_baseline_run(self, run: RecordedRun) -> None:
+        """Records and announces the errors that are new in this run without faults."""
+        for fault, found in judge_baseline_run(
+            run, self._masks, is_generated=self._is_test_generated
+        ).items():
+            if (finding := self._baseline_findings.get(fault)) is None:
+                finding = self._baseline_findings[fault] = self._add_finding(fault, run, [])
+            for difference in found:
+                if all(each.key != difference.key for each in finding.differences):
+                    finding.differences.append(difference)
+                    self._on_baseline_error(difference)
+
+    def _record_baseline_outcome(self, fault: PlannedFault) -> None:
+        reason = self._baseline_findings[fault].differences[0].what
+        record_trial_outcome(self.result, Outcome(str(fault), "finding", reason))
+
+    def _report_failure_due_to_rbac(self, error: ShakeSetupError) -> None:
+        """Reports the findings instead of ``error``, because a denied request may well have caused it."""
+        for fault in self._baseline_findings:
+            self._record_baseline_outcome(fault)
         # No fault could be tested. Make ``kube shake`` fail, even if the user has accepted the denials.
         record_trial_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
@@ -198,7 +226,7 @@ class FaultTrialRunner:
         self,
         faults: Sequence[PlannedFault],
         deadline: float,
-        patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
+        patient: Awaitable[tuple[ShakeSetupError | None, RecordedRun]] | None = None,
     ) -> None:
         """Runs and evaluates the fault injection trials.
 
@@ -207,11 +235,11 @@ class FaultTrialRunner:
         """
         now = asyncio.get_running_loop().time
         waiting, unjudged = (
-            deque(faults),
+            deque(each for each in faults if each.action not in BASELINE_ACTIONS),
             deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
         )
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
-        self.result.planned, skipped = len(faults), set[str]()
+        self.result.planned, impossible = len(faults), set[str]()
         self._on_progress(self.result)
 
         async def verify_baseline() -> None:
@@ -224,15 +252,20 @@ class FaultTrialRunner:
                 )
                 if is_slow or find_differences(self._baseline_runs, run, self._masks):
                     raise _IncompleteBaselineError
+            for fault in (each for each in faults if each.action in BASELINE_ACTIONS):
+                self._record_baseline_outcome(fault)
+                self._on_progress(self.result)
             is_learned.set()
 
         async def evaluate_finished_trials() -> None:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # "not run" means that the API server or the operator rejected the trial's spec change.
+                # "not run" means that the trial has turned out to be impossible.
                 if verdict == "not run":
-                    skipped.add(str(fault))
+                    impossible.add(str(fault))
+                    if fault.action == "change":
+                        self.result.rejected.append(str(fault))
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
                     continue
@@ -257,10 +290,8 @@ class FaultTrialRunner:
         try:
             await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
-            if waiting:
-                self.result.notes.append(
-                    "The time budget ended before the last trials." if self.result.trials else NOTHING_CHECKED
-                )
+            if waiting and self.result.trials:
+                self.result.notes.append("The time budget ended before the last trials.")
         except _IncompleteBaselineError:
             faults, self.result.planned = (), 0
             raise
@@ -268,7 +299,7 @@ class FaultTrialRunner:
             reason = "an error has stopped the trials"
             raise
         finally:
-            decided = {each.trial for each in self.result.outcomes} | skipped
+            decided = {each.trial for each in self.result.outcomes} | impossible
             for name in map(str, faults):
                 if name not in decided:
                     record_trial_outcome(self.result, Outcome(name, "not run", reason))
@@ -279,21 +310,26 @@ class FaultTrialRunner:
         begin = now()
         fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
-            verdict = await self._evaluate_trial(fault, await self._run_spec_change_experiment(fault))
-            edit, is_back = (
-                RevertibleSampleEdit(self._samples.changes[fault.target]),
-                verdict[1].startswith(AFTER_REVERT_PREFIX),
-            )
+            experiment = await self._run_spec_change_experiment(fault)
+            verdict = await self._evaluate_trial(fault, experiment)
+            found = self._new_comparer().find_differences([experiment])
+            edit = RevertibleSampleEdit(self._samples.changes[fault.target])
+            is_back = bool(found) and found[0].key.step == "revert"
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
         elif fault.action == "hide":
             async with self._open_trial(fault) as trial:
-                fault = replace(fault, is_brief=(await trial.run()).failure == HIDDEN_STATE_TIMEOUT_MESSAGE)
-        async with self._open_trial(fault, test) as trial:
+                fault = replace(fault, is_brief=(await trial.run()).failure == "test-gives-up")
+        async with self._open_trial(fault, test, is_patient=fault.action == "baseline") as trial:
             run = await trial.run()
             if fault.action == "change":
                 pass  # already evaluated above; this run only prepares the cluster for the ``then`` callback
-            elif fault.action == "rbac":
-                verdict = self._evaluate_rbac_denial(fault, run)
+            elif fault.action in BASELINE_ACTIONS:
+                errors = judge_baseline_run(run, self._masks, is_generated=self._is_test_generated).get(fault)
+                verdict = (
+                    self._record_finding(fault, run, errors)
+                    if errors
+                    else ("not confirmed", "it did not happen again")
+                )
             elif run.fault_at is None:
                 verdict = _fault_not_triggered_verdict(fault, run)
             elif found := self._find_differences_after_fault(run):
@@ -307,17 +343,20 @@ class FaultTrialRunner:
 
     async def _find_fault_by_name(self, name: str) -> PlannedFault:
         # skip the fault-free baseline runs, which may fail without the named RBAC permission
-        if name.startswith("rbac:"):
-            await self._prepare_snapshot()
-            return PlannedFault("rbac", name.removeprefix("rbac:"))
+        action, _, target = name.partition(":")
+        for each in BASELINE_ACTIONS:
+            if each == action:
+                await self._prepare_snapshot()
+                return PlannedFault(each, target)
         await self.plan_trials()
+        self.result.findings.clear()  # a replay reports only its own trial
         names = GeneratedNameNormalizer(self._baseline_runs)
         faults = {
             str(each): each
             for run in self._baseline_runs
             for each in plan_faults([run], names, self._masks).faults
         }
-        faults |= {str(each): each for each in self._plan_rbac_and_change_trials()[0]}
+        faults |= {str(each): each for each in self._plan_change_trials()[0]}
         if name not in faults:
             raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
@@ -373,9 +412,7 @@ class FaultTrialRunner:
             None, is_patient=is_patient, number=next(self._numbers)
         )
         self._run_seconds = now() - begin
-        if run.refusals:
-            self._refused = run
-        if run.failure:
+        if error is not None:
             raise error
         self._baseline_runs.append(run)
 
@@ -389,16 +426,10 @@ class FaultTrialRunner:
             )
         faults, (others, immutable) = (
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
-            self._plan_rbac_and_change_trials(),
+            self._plan_change_trials(),
         )
-        # Alternate between ``faults`` and ``others``, so that a short time budget covers some of each. Spec
-        # changes that add a field (rank > 2) go last.
-        late = [
-            each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
-        ]
-        pairs = zip_longest((each for each in others if each not in late), faults.faults)
         whole = FaultTrialPlan(
-            (*(each for pair in pairs for each in pair if each is not None), *late),
+            (*self._baseline_findings, *others, *faults.faults),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
@@ -406,22 +437,19 @@ class FaultTrialRunner:
         except ValueError as error:
             raise ShakeSetupError(str(error)) from None
         self.result.left_out = chosen.left_out
-        return chosen.faults
+        return interleave_fault_kinds(chosen.faults)
 
-    def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
-        """Returns the trials that test RBAC denials and spec changes to the sample custom resources. Also
-        returns the number of spec changes that were skipped because the field is immutable.
-        """
-        refused = sorted({each for run in self._baseline_runs for each in run.refusals})
+    def _plan_change_trials(self) -> tuple[list[PlannedFault], int]:
+        """Returns the trials that change the samples, and the number of changes to immutable fields."""
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
         allowed = [PlannedFault("change", str(each)) for each in changes if not each.is_immutable]
-        return [*(PlannedFault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
+        return allowed, len(changes) - len(allowed)
 
     def _open_trial(
         self, fault: PlannedFault | None = None, test: Code | None = None, *, is_patient: bool = False
     ) -> AbstractAsyncContextManager[FaultInjectionTrial]:
         settings = self._settings if test is None else replace(self._settings, test=test)
-        injected = None if fault is None or fault.action in ("rbac", "change") else fault
+        injected = None if fault is None or fault.action in (*BASELINE_ACTIONS, "change") else fault
         return open_trial(
             settings, self._snapshot, self._baseline_runs, self._masks, injected, is_patient=is_patient
         )
@@ -432,22 +460,25 @@ class FaultTrialRunner:
         _, run = await self._run_test_retrying_on_lost_lease(fault, test, is_patient=is_patient)
         return (
             await self._run_trial(replace(fault, is_brief=True))
-            if fault and run.failure == HIDDEN_STATE_TIMEOUT_MESSAGE
+            if fault and run.failure == "test-gives-up"
             else run
         )
 
     async def _run_test_retrying_on_lost_lease(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
-    ) -> tuple[ShakeSetupError, RecordedRun]:
+    ) -> tuple[ShakeSetupError | None, RecordedRun]:
         """Runs the test, and returns (error, run). The error is for the caller to raise if a fault-free run
-        failed. It is built even for a run that succeeded.
+        failed.
         """
+        judge = self._judge_baseline_run if fault is None and test is None else None
         # Retry if the operator lost its Lease, which can happen when the host stalls.
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
-                run = await trial.run(number)
+                run = await trial.run(number, judge)
                 is_refused_lease = any(" leases." in each for each in run.refusals)
                 if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or is_refused_lease:
+                    if judge is not None:
+                        judge(run)
                     return trial.build_baseline_failure_error(run), run
         raise ShakeSetupError(
             f"the operator has lost its Lease in {_MAX_ATTEMPTS_ON_LEASE_LOSS} runs in a row: if the machine is overloaded, give fewer --jobs"
@@ -460,11 +491,14 @@ class FaultTrialRunner:
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
 
+    def _new_comparer(self) -> UpdateVersusCreateComparer:
+        return UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
+
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeTestRuns
     ) -> tuple[Verdict, str]:
         """Returns the verdict of a trial that changes the spec of a sample custom resource."""
-        oracles = UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
+        oracles = self._new_comparer()
         if found := oracles.find_differences([first]):
             if self._get_matching_finding(found) is not None:
                 return self._record_finding(fault, first.changed, found)
@@ -472,6 +506,10 @@ class FaultTrialRunner:
             # runs.
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
+                reasons = [oracles.explain_premature(second, each) for each in repeated]
+                if all(reasons):
+                    return "not confirmed", f"{repeated[0].what}, but {reasons[0]}"
+                repeated = [each for each, reason in zip(repeated, reasons, strict=True) if not reason]
                 obstacles = [oracles.find_obstacle(each, repeated) for each in (first, second)]
                 if all(obstacles):
                     return "not confirmed", f"{repeated[0].what}, but {obstacles[1]}"
@@ -482,14 +520,8 @@ class FaultTrialRunner:
                 return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
         if is_change_rejected(first) or not is_change_reverted(first):
             return "not run", "with changes that are refused"
-        return "clean", ""
-
-    def _evaluate_rbac_denial(self, fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
-        if fault.target not in run.refusals:
-            return "not confirmed", "RBAC did not deny this request again"
-        return self._record_finding(
-            fault, run, find_new_rbac_denials((), replace(run, refusals=frozenset([fault.target])))
-        )
+        reason = explain_unfinished_change_trial(self._baseline_runs, first.changed, first.sample)
+        return ("not confirmed", reason) if reason else ("clean", "")
 
     async def _evaluate_trial(
         self, fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns
@@ -499,8 +531,13 @@ class FaultTrialRunner:
         """
         if isinstance(first, SpecChangeTestRuns):
             return await self._evaluate_spec_change_trial(fault, first)
-        if fault.action == "rbac":
-            return self._evaluate_rbac_denial(fault, first)
+        # The operator ignores client-go's feature gates, so it can't be given an old state after all.
+        if (
+            fault.action == "stale"
+            and first.streams_lists
+            and not (first.accepts_stale_lists or first.failure)
+        ):
+            return "not run", NO_STALE_LISTS_SKIP_REASON
         # the fault was never injected, possibly due to a race, so repeat the trial once
         if first.fault_at is None:
             first = await self._run_trial(fault)
@@ -534,21 +571,30 @@ class FaultTrialRunner:
         return has_other_pods_pending(truncate_baselines_to_checkpoint(run, self._baseline_runs), run)
 
     def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
-        return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
+        found = find_new_differences_after_fault(self._baseline_runs, run, self._masks)
+        return [each for each in found if not self._explain_premature(run, each)]
+
+    def _explain_premature(self, run: RecordedRun, difference: Difference) -> str:
+        expected = truncate_baselines_to_checkpoint(run, self._baseline_runs)
+        return explain_premature_difference(difference, run, expected, self._baseline_runs)
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean" or "not confirmed" for a run that showed no bug."""
+        if premature := find_new_differences_after_fault(self._baseline_runs, run, self._masks):
+            return "not confirmed", f"{premature[0].what}, but {self._explain_premature(run, premature[0])}"
         # If the run was unusual even before the fault, that could hide the fault's effect.
-        early = find_differences_before_fault(self._baseline_runs, run, self._masks)
-        return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
+        if early := find_differences_before_fault(self._baseline_runs, run, self._masks):
+            return "not confirmed", f"before the fault: {early[0].what}"
+        reason = explain_unfinished_fault_trial(self._baseline_runs, run)
+        return ("not confirmed", reason) if reason else ("clean", "")
 
     def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
-        earlier = {each.what for each in self._find_differences_after_fault(first)}
-        return [each for each in self._find_differences_after_fault(second) if each.what in earlier]
+        earlier = {each.key for each in self._find_differences_after_fault(first)}
+        return [each for each in self._find_differences_after_fault(second) if each.key in earlier]
 
     def _get_matching_finding(self, found: Sequence[Difference]) -> Finding | None:
-        whats = {each.what for each in found}
-        same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
+        keys = {each.key for each in found}
+        same = (each for each in self.result.findings if {one.key for one in each.differences} == keys)
         return next(same, None)
 
     def _record_finding(
@@ -557,21 +603,28 @@ class FaultTrialRunner:
         if (finding := self._get_matching_finding(found)) is not None:
             finding.also.append(str(fault))
         else:
-            finding = Finding(
-                trial=str(fault),
-                fault=fault.description,
-                differences=found,
-                writes=format_writes_around_fault(run),
-                log=run.log.splitlines()[-LOG_LINES:],
-                replay=self._settings.replay(str(fault)),
-            )
-            self.result.findings.append(finding)
+            self._add_finding(fault, run, found)
         return "finding", found[0].what
+
+    def _add_finding(self, fault: PlannedFault, run: RecordedRun, found: list[Difference]) -> Finding:
+        needs_plain_lists = fault.action == "stale" and any(
+            each.streams_lists for each in self._baseline_runs
+        )
+        finding = Finding(
+            trial=str(fault),
+            fault=fault.description + _PLAIN_LISTS_CAVEAT * needs_plain_lists,
+            differences=found,
+            writes=format_writes_around_fault(run),
+            log=run.log.splitlines()[-LOG_LINES:],
+            replay=self._settings.replay(str(fault)),
+        )
+        self.result.findings.append(finding)
+        return finding
 
 
 def _fault_not_triggered_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
     if run.failure:
-        return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
+        return "not reached", f"before the fault, {new_difference(run.failure).what}: {run.failure_detail}"
     return "not reached", fault.never_triggered_reason
 
 

@@ -4,7 +4,7 @@ that run's fault. It uses the same hook as the fault injection in ``kube.testing
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
@@ -28,6 +28,7 @@ from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.shake.core.backoff import find_failing_reconciles
+from kube.shake.core.connections import build_address_finder
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.masks import (
     LEADER_ELECTION_ANNOTATION,
@@ -79,8 +80,10 @@ class RequestInterceptor:
         """The number of in-flight reads and writes."""
         self.has_called = False
         """Whether the operator has sent a request since its last start."""
+        self.requests = 0
+        self.requested_kinds: set[str] = set()
         self.watches: set[str] = set()
-        self.accepts_stale_lists = False
+        self.accepts_stale_lists = self.streams_lists = False
         self.locks: set[tuple[str, str, str]] = set()
         """The (resource, namespace, name) of each leader election lock that the operator has written."""
         self.gate: asyncio.Event | None = None
@@ -97,7 +100,7 @@ class RequestInterceptor:
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
-        self._test_objects: set[ObjectRef] = set()
+        self.test_objects: set[ObjectRef] = set()
         self._log_offset = 0
         """The size of the operator's log at its last write that changed something."""
 
@@ -116,10 +119,13 @@ class RequestInterceptor:
     def rbac_denials(self) -> frozenset[str]:
         return frozenset(self._forbidden - self._authorized)
 
-    def find_reconcile_errors(self) -> dict[ObjectRef, str]:
+    def find_reconcile_errors(self, stored: Iterable[ObjectRef]) -> dict[ObjectRef, str]:
         """Returns the latest error for each of the test's objects that the operator keeps failing to reconcile."""
-        read = self._operator.read_output
-        return find_failing_reconciles(self._test_objects, read(), read(self._log_offset))
+        read, find_address = (
+            self._operator.read_output,
+            build_address_finder(stored, self._masks, self.suffixes),
+        )
+        return find_failing_reconciles(self.test_objects, read(), read(self._log_offset), find_address)
 
     def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(
@@ -136,15 +142,18 @@ class RequestInterceptor:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
             # Watches, Events and Lease renewals are background traffic, so they don't count as operator work.
-            is_work = (
-                watch is None and request.resource.kind != "Event" and not self._is_leader_election_lock(call)
-            )
+            is_relevant = request.resource.kind != "Event" and not self._is_leader_election_lock(call)
+            if is_relevant:
+                self.requested_kinds.add(request.resource.kind)
+            is_work = is_relevant and watch is None
+            self.requests += is_work
             if is_work or not self.has_called:
                 self._meter.record_request()
             self.has_called = True
         if watch is not None:
             if by == "operator":
                 self.watches.add(request.resource.kind)
+                self.streams_lists |= bool(request.options.send_initial_events)
                 if request.resource.kind in self._injection.lagging:
                     self._delay_watch(watch)
             return await send()
@@ -238,7 +247,7 @@ class RequestInterceptor:
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
         if by == "test":
-            self._test_objects.add(write.ref)
+            self.test_objects.add(write.ref)
         # before sending, as the client may log a Secret even if the write fails
         self.record_secret_values(request.body)
         first_action = self._injection.action_for_write(write)
@@ -248,9 +257,13 @@ class RequestInterceptor:
         except ApiError as error:
             # A 403 here probably comes from admission, so RBAC did allow the request. The exception is RBAC's
             # privilege escalation error, "not currently held".
-            if by == "operator" and error.code == 403 and "not currently held" not in error.message:
+            is_rejected = error.code in (400, 403, 422) and "not currently held" not in error.message
+            if by == "operator" and error.code == 403 and is_rejected:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
-            self._record_write(refused := replace(write, status=error.code, changed=False))
+            rejection = error.message if is_rejected else ""
+            self._record_write(
+                refused := replace(write, status=error.code, changed=False, rejection=rejection)
+            )
             if self._injection.end_staleness_on_conflict(refused):
                 self.changes += 1  # counts as activity, so that the run waits for the operator to retry
                 self.flush_held_events(write.ref.kind)

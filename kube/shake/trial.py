@@ -3,7 +3,7 @@
 import asyncio
 import secrets
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.actors.network.load_balancers import LOOPBACK_ADDRESS_RANGE, SIMULATED_ADDRESS_RANGE
 from kube.actors.runtime.errors import StopTimeoutError
@@ -21,14 +22,15 @@ from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.controllers.nodeipam import default_cluster_cidr
+from kube.shake.core.crashes import find_crashes
+from kube.shake.core.differences import new_difference
 from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
 from kube.shake.core.machine import (
-    NEVER_SETTLES_MESSAGE,
-    TEST_FAILS,
     OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
+    TrialPhase,
     TrialStateMachine,
     TrialTimeouts,
 )
@@ -36,7 +38,12 @@ from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_seconds, slowest_operator_timing
 from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
-from kube.shake.core.records import ObjectRef, RecordedRun
+from kube.shake.core.progress import (
+    find_unfinished_reconciles,
+    has_reconcile_in_progress,
+    seconds_until_retry,
+)
+from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
 from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
@@ -46,6 +53,7 @@ from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
+_OBSERVATION_SECONDS: Final = 2.0
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 
 
@@ -133,7 +141,7 @@ async def open_trial(
         async def create_program_under_test(code: Code, user: UserInfo) -> RestartableProgram:
             made: RestartableProgram
             if callable(code):
-                made = FunctionProgram(code, cluster.loopback, user)
+                made = FunctionProgram(code, cluster.loopback, user, cluster.client.clock)
             else:
                 folder = parts.enter_context(
                     TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True)
@@ -213,9 +221,15 @@ class FaultInjectionTrial:
             *[run.first_watches for run in learned] or [frozenset()]
         )
         self._checkpoints: list[RecordedRun] = []
+        self._observed_at = asyncio.get_running_loop().time()
+        self._observed = (0, 0)
 
-    async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started."""
+    async def run(self, number: int = 0, observe: Callable[[RecordedRun], None] | None = None) -> RecordedRun:
+        """Runs the operator and the test once. Raises ShakeSetupError if a program can't be started.
+
+        ``observe`` gets the unfinished run every few seconds, if the operator has logged something or RBAC has
+        denied a request.
+        """
         # Shift the resourceVersions by ``number``. A field derived from a resourceVersion then varies between
         # the fault-free runs, so comparisons ignore that field.
         for _ in range(number):
@@ -224,12 +238,16 @@ class FaultInjectionTrial:
             )
         self._tap.secrets |= collect_strings_to_redact(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
+        # A restarted informer's streaming list is a consistent read, so no cluster can make it stale.
+        if self._injection.action == "stale" and any(each.streams_lists for each in self._baseline_runs):
+            self._operator.set_environment_variable("KUBE_FEATURE_WatchListClient", "false")
         try:
             await self._operator.start()
             while (
                 run := await self._execute_command(self._machine.advance(self._observe_operator_and_test()))
             ) is None:
-                pass
+                if observe is not None and self._has_news():
+                    observe(replace(await self._capture_recorded_run(), is_complete=False))
         except RunFailedError as error:
             return await self._capture_recorded_run(error.failure, self._describe_failure(error))
         else:
@@ -241,6 +259,20 @@ class FaultInjectionTrial:
             # Don't release a delete request that is being held back. After a replay, the user can then
             # inspect the objects.
             await self.test.stop()
+
+    def _has_news(self) -> bool:
+        now = asyncio.get_running_loop().time()
+        # Before the test has started, a traceback probably comes from an operator that is about to exit.
+        is_starting = self._machine.phase in (TrialPhase.CONNECTING, TrialPhase.WARMING_UP)
+        if (
+            is_starting
+            or now < self._observed_at + _OBSERVATION_SECONDS
+            or self._operator.exit_reason() is not None
+        ):
+            return False
+        earlier, self._observed = self._observed, (self._operator.output_size(), len(self._tap.rbac_denials))
+        self._observed_at = now
+        return self._observed != earlier
 
     def _observe_operator_and_test(self) -> OperatorAndTestStatus:
         return OperatorAndTestStatus(
@@ -295,7 +327,13 @@ class FaultInjectionTrial:
 
     async def _compare_with_baseline(self) -> None:
         run = await self._capture_recorded_run()
-        can_compare = self._has_baseline_for_this_checkpoint() and not self._is_patient
+        retry, is_reconciling = (
+            seconds_until_retry(run.unfinished),
+            has_reconcile_in_progress(self._baseline_runs, run),
+        )
+        can_compare = self._has_baseline_for_this_checkpoint() and not (
+            self._is_patient or retry or is_reconciling
+        )
         if can_compare and not find_cluster_state_differences(self._baseline_runs, run, self._masks):
             self._machine.record_baseline_comparison(is_usual=True)
         else:
@@ -307,7 +345,11 @@ class FaultInjectionTrial:
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.record_baseline_comparison(
-                is_usual=False, timers=timers, period=period, is_backing_off=bool(run.reconcile_errors)
+                is_usual=False,
+                timers=max(timers, self._settings.timeout * is_reconciling),
+                period=period,
+                is_backing_off=bool(run.reconcile_errors),
+                retry=retry,
             )
 
     async def _compare_state_at_checkpoint(self) -> RecordedRun | None:
@@ -325,13 +367,13 @@ class FaultInjectionTrial:
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)
 
     def _describe_failure(self, error: RunFailedError) -> str:
-        if error.failure == NEVER_SETTLES_MESSAGE:
+        if error.failure == "never-settles":
             latest = [write for write in self._injection.writes if write.changed][-20:]
             counts = Counter(
                 f"{each.verb} {each.ref} {', '.join(each.fields[:3])}".strip() for each in latest
             )
             return "; ".join(each for each, _ in counts.most_common(2))
-        if error.failure == TEST_FAILS and not callable(self._settings.test):
+        if error.failure == "test-fails" and not callable(self._settings.test):
             return "; ".join([error.detail, *self.test.read_output_tail().strip().splitlines()[-1:]])
         return error.detail
 
@@ -350,11 +392,13 @@ class FaultInjectionTrial:
             with suppress(NotFoundError):
                 await self.cluster.reader.delete(resource, name, namespace=namespace)
         self._tap.has_called = False
+        self._tap.requested_kinds.clear()
         await self._operator.start()
 
     async def _trigger_pending_retries(self) -> None:
         """Sends the operator a watch event for each object in back-off, so that it retries now."""
-        objects, failing = await self._list_stored_objects(), self._tap.find_reconcile_errors()
+        objects = await self._list_stored_objects()
+        failing = self._tap.find_reconcile_errors(ref for ref, _, _ in objects)
         uids = {metadata.uid for ref, metadata, _ in objects if ref in failing}
         # The retry must not be measured as the operator's polling period.
         self._meter.record_change(by_operator=False)
@@ -378,10 +422,16 @@ class FaultInjectionTrial:
                 found.append((ref, head.metadata, stored))
         return found
 
-    async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
+    async def _capture_recorded_run(self, failure: RunFailure | None = None, detail: str = "") -> RecordedRun:
         tap, objects = self._tap, await self._list_stored_objects()
+        errors = tap.find_reconcile_errors(ref for ref, _, _ in objects)
+        of_test = ((ref, stored.value) for ref, _, stored in objects if ref in tap.test_objects)
+        unfinished = find_unfinished_reconciles(of_test, errors, self.cluster.client.clock.now())
         return RecordedRun(
-            writes=tuple(self._injection.writes),
+            writes=tuple(
+                replace(each, rejection=self._redact_secrets(each.rejection)) if each.rejection else each
+                for each in self._injection.writes
+            ),
             times=tuple(self._injection.times),
             reads=tuple(self._injection.reads),
             pace=self._meter.pace,
@@ -394,23 +444,34 @@ class FaultInjectionTrial:
             watches=frozenset(tap.watches),
             refusals=tap.rbac_denials,
             accepts_stale_lists=tap.accepts_stale_lists,
+            streams_lists=tap.streams_lists and not callable(self._settings.operator),
             fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
-            reconcile_errors={
-                ref: self._redact_secrets(error) for ref, error in tap.find_reconcile_errors().items()
+            reconcile_errors={ref: self._redact_secrets(error) for ref, error in errors.items()},
+            unfinished={
+                ref: replace(each, detail=self._redact_secrets(each.detail))
+                for ref, each in unfinished.items()
             },
+            crashes=find_crashes(
+                self._operator.read_output(),
+                lambda text: self._masks.mask_text(self._redact_secrets(text), tap.suffixes),
+            ),
+            requests=tap.requests,
+            requested_kinds=frozenset(tap.requested_kinds),
             log=self._redact_secrets(self._operator.read_output_tail()),
         )
 
     def _redact_secrets(self, text: str) -> str:
         return redact(text, self._tap.secrets.union(*(run.secrets for run in self._baseline_runs)))
 
-    def build_baseline_failure_error(self, run: RecordedRun) -> ShakeSetupError:
-        """Builds the error for a failed baseline run."""
+    def build_baseline_failure_error(self, run: RecordedRun) -> ShakeSetupError | None:
+        """Builds the error for a baseline run, or returns None if it has not failed."""
+        if run.failure is None:
+            return None
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
-            f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == NEVER_SETTLES_MESSAGE)}"
+            f"{new_difference(run.failure).what}, even without faults: {run.failure_detail}{remedy * (run.failure == 'never-settles')}"
             + format_section(
                 "The test's output",
                 self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],

@@ -1,8 +1,9 @@
 """Selects the faults to try and orders them by priority."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
+from itertools import zip_longest
 from typing import Final, Literal, get_args
 from zlib import crc32
 
@@ -25,9 +26,12 @@ Action = Literal[
     "fail-read",
     "timeout-read",
     "rbac",
+    "baseline",
     "change",
 ]
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
+BASELINE_ACTIONS: Final[tuple[Action, ...]] = ("rbac", "baseline")
+"""These trials report what the runs without faults have shown, so they need no run of their own."""
 NO_STALE_LISTS_SKIP_REASON: Final = "with old states, which its lists do not allow"
 
 _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
@@ -41,6 +45,7 @@ _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
     "fail-read": "The operator's read {} fails with 500.",
     "timeout-read": "The operator's read {} times out with 504.",
     "rbac": "Without any fault, the operator lacks the permission {}.",
+    "baseline": "The operator has an error without any fault.",
     "change": "Without any fault, a sample is changed and the change is reverted: {}.",
 }
 
@@ -51,6 +56,7 @@ class PlannedFault(Struct, frozen=True):
     - ``hold``: the kind whose watch events are withheld
     - an action in ``READ_ACTIONS``: a read request (see ``GeneratedNameNormalizer.describe_read``)
     - ``rbac``: a permission
+    - ``baseline``: a type of difference
     - ``change``: a ``SampleFieldChange``
     - any other action: a write request (see ``FaultInjectionPointNamer``)
     """
@@ -97,10 +103,17 @@ def plan_faults(
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Sort by priority. Within a priority, faults at a write's first occurrence come before faults at its
-    # repeats (``#2``, ``#3``).
-    faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
+    # Faults at a write's first occurrence come before faults at its repeats (``#2``, ``#3``).
+    faults.sort(key=lambda fault: (int(fault.target.partition("#")[2] or 1), ranks[0][fault]))
     return FaultTrialPlan(tuple(faults), dict(+left_out))
+
+
+def interleave_fault_kinds(faults: Iterable[PlannedFault]) -> tuple[PlannedFault, ...]:
+    """Orders the faults round-robin by action, so that a short time budget reaches every kind of fault."""
+    queues: dict[Action, list[PlannedFault]] = {}
+    for fault in faults:
+        queues.setdefault(fault.action, []).append(fault)
+    return tuple(fault for batch in zip_longest(*queues.values()) for fault in batch if fault is not None)
 
 
 def max_seconds_until_next_write(
@@ -226,7 +239,10 @@ def _iter_faults_for_operator_write(
     # test has just changed the spec.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
-        yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_STALE_LISTS_SKIP_REASON
+        yield (
+            PlannedFault("stale", point),
+            rank if run.accepts_stale_lists or run.streams_lists else NO_STALE_LISTS_SKIP_REASON,
+        )
 
 
 def _rank_missed_write_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:

@@ -5,6 +5,12 @@ from typing import Literal
 from msgspec import Struct
 
 Writer = Literal["operator", "test", "cluster"]
+RunFailure = Literal[
+    "test-fails", "test-hangs", "test-gives-up", "never-settles", "operator-ends", "no-connection"
+]
+"""``test-gives-up`` means that the test failed after watch events were hidden from the operator for a long time.
+That may be a mere timeout, so the test is run again with a shorter delay.
+"""
 
 
 class ObjectRef(Struct, frozen=True, order=True):
@@ -42,6 +48,8 @@ class RecordedWrite(Struct, frozen=True, kw_only=True):
     """The fields that the write changed in an existing object."""
     is_conditional: bool = False
     """Whether the write specifies a resourceVersion. Only such writes can conflict."""
+    rejection: str = ""
+    """The error message, if validation or admission rejected the write."""
 
     @property
     def is_ok(self) -> bool:
@@ -73,6 +81,24 @@ class OperatorTiming(Struct, frozen=True, kw_only=True):
     """
 
 
+class LoggedCrash(Struct, frozen=True):
+    """A panic or an exception in the operator's log."""
+
+    type: Literal["panic", "traceback"]
+    signature: str
+    """What stays the same when the crash recurs."""
+    message: str
+
+
+class UnfinishedReconcile(Struct, frozen=True, order=True):
+    """Evidence that the operator has not finished its work on an object."""
+
+    cause: Literal["error", "retry", "condition", "generation"]
+    detail: str
+    retry_seconds: float = 0.0
+    """The time until the retry that the operator has announced."""
+
+
 class RecordedRun(Struct, frozen=True, kw_only=True):
     writes: tuple[RecordedWrite, ...] = ()
     """The writes in response order. Writes by cluster components are included only if they changed an object."""
@@ -99,12 +125,26 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The operator's requests that RBAC denied, such as ``create deployments.apps in default``."""
     accepts_stale_lists: bool = False
     """Whether the operator sent a list request with ``resourceVersion=0``."""
+    streams_lists: bool = False
+    """Whether the operator, as a process, filled a cache with a streaming list, which is never stale."""
     fault_at: int | None = None
     """The number of writes before the fault was injected, or None if no fault was injected."""
-    failure: str = ""
-    """Why the run failed, such as ``the test fails``. Empty if the test passed and the cluster settled."""
+    failure: RunFailure | None = None
+    """Why the run failed, or None if the test passed and the cluster settled."""
     failure_detail: str = ""
     reconcile_errors: dict[ObjectRef, str] = {}
     """The latest error for each of the test's objects that the operator keeps failing to reconcile."""
+    unfinished: dict[ObjectRef, UnfinishedReconcile] = {}
+    """The test's objects on which the operator has work left."""
+    crashes: tuple[LoggedCrash, ...] = ()
+    requests: int = 0
+    """The number of the operator's requests, without watches, Events and leader election."""
+    requested_kinds: frozenset[str] = frozenset()
+    """The kinds that the operator has read, watched or written since its last start, apart from leader election."""
     log: str = ""
     """The tail of the operator's output."""
+
+    @property
+    def states(self) -> tuple["RecordedRun", ...]:
+        """The run at each checkpoint and at its end."""
+        return (*self.checkpoints, self)

@@ -45,6 +45,7 @@ if create("first"):
 signal.pause()
 """
 KILL = "kill:create ConfigMap default/first"
+MISSING = {"type": "missing", "kind": "ConfigMap", "namespace": "default", "name": "second"}
 QUICK = ("--nodes=0", "--runs=2", "--jobs=1", "--quiet=100ms", "--patience=1s", "--timeout=5m")
 DAEMON = (
     "(setsid sh -c 'echo $$ >> pids; touch \"$TMPDIR/up\"; exec sleep 600' >/dev/null 2>&1 &); "
@@ -96,7 +97,9 @@ def test_a_finding_and_its_replay(tmp_path: Path) -> None:
             f"[1/1] finding: {KILL} (ConfigMap default/second is missing)\n",
         )
     (finding,) = json.loads(output)["findings"]
-    assert finding["differences"] == [{"what": "ConfigMap default/second is missing", "detail": ""}]
+    assert finding["differences"] == [
+        {"what": "ConfigMap default/second is missing", "detail": "", "key": MISSING, "isExtraField": False}
+    ]
 
     with running(tmp_path, *shlex.split(finding["replay"])[2:]) as process:
         assert process.stderr is not None
@@ -107,6 +110,46 @@ def test_a_finding_and_its_replay(tmp_path: Path) -> None:
         output, errors = process.communicate()
         assert (process.returncode, errors) == (1, "")
     assert "ConfigMap default/second is missing" in output
+
+
+STREAMING = (
+    CARELESS.partition('if create("first")')[0]
+    + """
+headers, path = {"Authorization": f"Bearer {value('token')}"}, "/api/v1/namespaces/default/configmaps"
+if os.environ.get("KUBE_FEATURE_WatchListClient") == "false" and "IGNORES_GATES" not in os.environ:
+    server.request("GET", f"{path}?resourceVersion=0", headers=headers)
+    cache = [each["metadata"]["name"] for each in json.load(server.getresponse())["items"]]
+else:
+    query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
+    server.request("GET", f"{path}?{query}", headers=headers)
+    events, cache = server.getresponse(), []
+    while (event := json.loads(events.readline()))["type"] == "ADDED":
+        cache.append(event["object"]["metadata"]["name"])
+    events.close()
+    server.close()
+if "first" not in cache and not create("first"):
+    create("duplicate")
+signal.pause()
+"""
+)
+
+
+@pytest.mark.long
+def test_streaming_lists_are_turned_off_for_stale_trials(tmp_path: Path) -> None:
+    (tmp_path / "streaming.py").write_text(STREAMING)
+    operator = (*OPERATOR[:2], OPERATOR[2].replace("careless", "streaming"))
+    with running(tmp_path, "--test=true", "--only=stale", "--", *operator) as process:
+        output, _ = process.communicate()
+    assert (process.returncode, "ConfigMap default/duplicate is left over" in output) == (1, True), output
+    assert "KUBE_FEATURE_WatchListClient=false, and the finding depends on it" in output
+
+    with running(
+        tmp_path, "--test=true", "--only=stale", "--", "env", "IGNORES_GATES=1", *operator
+    ) as process:
+        output, _ = process.communicate()
+    assert (process.returncode, "1 with old states, which its lists do not allow" in output) == (3, True), (
+        output
+    )
 
 
 @pytest.mark.long
@@ -123,9 +166,7 @@ def test_an_accepted_finding_does_not_fail(tmp_path: Path) -> None:
     with running(tmp_path, *flags, "--", *OPERATOR) as process:
         output, _ = process.communicate()
     assert (process.returncode, "1 finding (1 known) in 1 trial" in output) == (0, True), output
-    assert json.loads((tmp_path / "known.json").read_text()) == {
-        KILL: ["ConfigMap default/second is missing"]
-    }
+    assert json.loads((tmp_path / "known.json").read_text()) == {KILL: [MISSING]}
     assert ET.parse(tmp_path / "junit.xml").getroot().get("skipped") == "1"
 
 
@@ -137,6 +178,18 @@ def test_ctrl_c_ends_a_test_that_hangs(tmp_path: Path) -> None:
         process.send_signal(signal.SIGINT)
         output, errors = process.communicate()
         assert (process.returncode, output.splitlines()[0], errors) == (130, "Interrupted.", "")
+
+
+@pytest.mark.long
+def test_a_panic_is_printed_while_the_first_run_is_still_going(tmp_path: Path) -> None:
+    operator = (*OPERATOR[:2], f"echo 'Observed a panic in reconciler: nil map'; {OPERATOR[2]}")
+    with running(tmp_path, "--test", "sleep 600", "--", *operator) as process:
+        assert process.stderr is not None
+        said = process.stderr.readline()
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate()
+    assert said == "Finding without faults: the operator recovers from a panic: nil map\n"
+    assert "--replay baseline:panic" in output
 
 
 @pytest.mark.long

@@ -5,9 +5,10 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from kube.shake.core import known
-from kube.shake.core.judge import Difference
+from kube.shake.core.differences import DifferenceKey, new_difference
 from kube.shake.core.junit import to_junit_xml
 from kube.shake.core.report import (
+    OUT_OF_BUDGET,
     Finding,
     Outcome,
     ShakeResult,
@@ -28,7 +29,7 @@ def result_of(*outcomes: Outcome) -> ShakeResult:
         finding = Finding(
             trial=trials[0],
             fault="",
-            differences=[Difference("the test fails")],
+            differences=[new_difference("test-fails")],
             writes=[],
             log=[LONG_LINE],
             replay="",
@@ -49,6 +50,7 @@ UNDECIDED = (
 def test_undecided_trials_are_named() -> None:
     result = result_of(CLEAN, *UNDECIDED)
     assert format_report(result).splitlines() == [
+        "Too little was checked: no trial of fail had a verdict. Choose the faults with --only.",
         *("Not confirmed:", "  fail:c (once)", "Not reached:", "  fail:d (no write)"),
         *("Not run:", "  fail:e (interrupted)"),
         "No findings in 3 of 4 trials, 1 not confirmed, 1 not reached, 1 not run, 0 s.",
@@ -58,6 +60,37 @@ def test_undecided_trials_are_named() -> None:
         3,
         1,
     ]
+
+
+@pytest.mark.parametrize(
+    ("clean", "not_run", "rejected", "status"),
+    [
+        ("kill", "kill " * 9, "", 0),
+        ("kill", "kill " * 10, "", 3),
+        ("kill kill kill", "fail", "", 3),
+        ("kill change", "", "change", 0),
+        ("kill", "", "change", 3),
+        ("", "", "", 3),
+    ],
+    ids=[
+        "a tenth",
+        "less",
+        "a kind is missing",
+        "some changes rejected",
+        "all changes rejected",
+        "an empty shard",
+    ],
+)
+def test_a_pass_needs_every_kind_and_a_tenth_of_the_plan(
+    clean: str, not_run: str, rejected: str, status: int
+) -> None:
+    result = result_of(
+        *(Outcome(f"{kind}:a", "clean") for kind in clean.split()),
+        *(Outcome(f"{kind}:b", "not run", OUT_OF_BUDGET) for kind in not_run.split()),
+    )
+    result.rejected = [f"{kind}:c" for kind in rejected.split()]
+    assert exit_status(result) == status
+    assert ("was checked" in format_report(result)) == (b'errors="1"' in to_junit_xml(result)) == bool(status)
 
 
 def test_a_log_line_is_not_cut() -> None:
@@ -86,10 +119,20 @@ def test_only_new_findings_fail(accepted: known.KnownFindings, status: int) -> N
     assert exit_status(result) == status
 
 
+@pytest.mark.parametrize("accepted", ["the test fails", DifferenceKey("test-fails")])
+def test_a_new_difference_beside_a_known_one_fails(accepted: str | DifferenceKey) -> None:
+    result = result_of(FOUND)
+    known.mark_known_findings({"kill:b": [accepted]}, result)
+    assert exit_status(result) == 0
+    result.findings[0].differences.append(new_difference("rbac", subject="list pods"))
+    known.mark_known_findings({"kill:b": [accepted]}, result)
+    assert exit_status(result) == 1
+
+
 def test_accepting_forgets_only_the_trials_that_are_clean() -> None:
-    old = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
+    old: known.KnownFindings = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
     new = known.parse_known_findings(known.encode_known_findings(old, result_of(CLEAN, FOUND, *UNDECIDED)))
-    assert new == {"kill:b": ["the test fails"], "fail:d": ["y"], "hold:Other": ["z"]}
+    assert new == {"kill:b": [DifferenceKey("test-fails")], "fail:d": ["y"], "hold:Other": ["z"]}
 
 
 def test_the_stack_traces_of_go_do_not_push_the_error_out_of_a_log() -> None:
