@@ -105,6 +105,6 @@ def _infer_value_parser(value: str) -> Callable[[str], Any]:
     types: dict[str, Callable[[str], Any]] = {
         "true|false": pflag.parse_bool,
         r"\d+": pflag.parse_int,
-        r"\d+\.\d+": float,
+        r"\d+\.\d+": pflag.parse_float,
     }
     return next((kind for pattern, kind in types.items() if re.fullmatch(pattern, value)), str)

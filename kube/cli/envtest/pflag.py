@@ -19,7 +19,17 @@ def parse_bool(text: str) -> bool:
 
 def parse_int(text: str) -> int:
     """Parses an integer like Go, where a leading 0 means octal."""
-    return int(text, 8 if re.fullmatch(r"[-+]?0[\d_]+", text) else 0)
+    try:
+        return int(text, 8 if re.fullmatch(r"[-+]?0[\d_]+", text) else 0)
+    except ValueError:
+        raise ValueError("write a whole number") from None
+
+
+def parse_float(text: str) -> float:
+    try:
+        return float(text)
+    except ValueError:
+        raise ValueError("write a number") from None
 
 
 def parse_string_list(text: str) -> list[str]:

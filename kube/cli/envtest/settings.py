@@ -38,6 +38,24 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
     # Nodes need the Node authorizer, because RBAC alone grants kubelets no permissions.
     if nodes and "Node" not in split_comma_list(flags["authorization_mode"]):
         flags = flags | {"authorization_mode": f"Node,{flags['authorization_mode']}"}
+    settings = api_settings_from_flags(flags)
+    serving = _load_key_pair_from_flags(flags, "tls-cert-file", "tls-private-key-file")
+    return settings | {
+        "nodes": nodes,
+        "scheduler": nodes > 0,
+        "controllers": (*split_comma_list(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
+        "leader_election": False,
+        "namespace_deletion_delay": 0,
+        "listen": (flags["bind_address"], flags["secure_port"]),
+        "test_bench": True,
+        "service_cluster_ip_range": flags["service_cluster_ip_range"],
+        "serving_certificate": serving or _load_or_create_key_pair(flags["cert_dir"], flags["bind_address"]),
+        "watches_first": True,
+    }
+
+
+def api_settings_from_flags(flags: Flags) -> dict[str, Any]:
+    """Returns the ``Cluster`` arguments for the flags that ``kube kind`` takes too. Raises UsageError or CommandError."""
     settings = features.build_feature_settings(
         flags["runtime_config"],
         flags["feature_gates"],
@@ -60,21 +78,10 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
         request_header=_build_request_header_config(flags),
         proxy_client=_load_key_pair_from_flags(flags, "proxy-client-cert-file", "proxy-client-key-file"),
     )
-    serving = _load_key_pair_from_flags(flags, "tls-cert-file", "tls-private-key-file")
     return settings | {
-        "nodes": nodes,
-        "scheduler": nodes > 0,
-        "controllers": (*split_comma_list(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
-        "leader_election": False,
-        "namespace_deletion_delay": 0,
-        "listen": (flags["bind_address"], flags["secure_port"]),
-        "test_bench": True,
-        "service_cluster_ip_range": flags["service_cluster_ip_range"],
         "tuning": _build_apiserver_tuning(flags),
         "encryption": flags["encryption_provider_config"] or b"",
         "tracing": flags["tracing_config_file"],
-        "serving_certificate": serving or _load_or_create_key_pair(flags["cert_dir"], flags["bind_address"]),
-        "watches_first": True,
     }
 
 

@@ -1,16 +1,21 @@
-"""The background process of ``kind create cluster``. Its arguments are the cluster's name and its settings as JSON."""
+"""The background process of ``kind create cluster``.
+
+Its arguments are the cluster's name, the options as JSON, the name of the configuration file, and the path of a copy of it.
+"""
 
 import gc
-import json
+import io
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from kube.apimachinery.config_files import ConfigFileError
 from kube.base import logging
 from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.errors import CommandError
@@ -23,14 +28,20 @@ from kube.client.kubeconfig import kubeconfig
 
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
-    from kube.kubelet.config import KubeletConfig
 
 
-def _build_node_config(number: int, fields: dict[str, Any]) -> "KubeletConfig":
-    from kube.cluster.config import default_node_config  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
+def _build_settings(options: str, source: str, copy: str) -> dict[str, Any]:
+    from kube.cli.kind.settings import Options, build_cluster_settings  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
-    default = default_node_config(number)
-    return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))
+    warnings = io.StringIO()
+    with redirect_stderr(warnings):
+        settings = build_cluster_settings(
+            Path(copy).read_bytes(), source, msgspec.json.decode(options, type=Options)
+        )
+    # Several nodes often have the same warning.
+    sys.stderr.writelines(dict.fromkeys(warnings.getvalue().splitlines(keepends=True)))
+    sys.stderr.flush()
+    return settings | {"image_dir": image_directory().absolute()}
 
 
 @contextmanager
@@ -60,19 +71,15 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
 def main() -> None:
     gc.disable()  # garbage collection would slow down startup
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    settings = json.loads(sys.argv[2])
     try:
+        settings = _build_settings(*sys.argv[2:])
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
         from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
         logging.configure(level="WARNING")
-        settings["nodes"] = [
-            _build_node_config(number, fields) for number, fields in enumerate(settings["nodes"])
-        ]
-        settings |= {"listen": tuple(settings["listen"]), "image_dir": image_directory().absolute()}
         run(run_cluster_until_signal(settings, partial(_register_cluster, named)))
-    except (CommandError, KubeconfigError, msgspec.ValidationError) as error:
+    except (CommandError, ConfigFileError, KubeconfigError, OSError) as error:
         sys.exit(f"ERROR: failed to create cluster: {error}")
 
 

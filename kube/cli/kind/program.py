@@ -14,10 +14,11 @@ import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
 from pathlib import Path
-from tempfile import mkdtemp
-from typing import IO, Any, Final
+from tempfile import TemporaryDirectory, mkdtemp
+from typing import Any, Final
 
 import click
+from click.shell_completion import get_completion_class
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.time import TimeError, duration_nanoseconds
@@ -27,6 +28,7 @@ from kube.cli.errors import CommandError
 from kube.cli.flags.options import F
 from kube.cli.flags.text import require_utf8_arguments, split_comma_list
 from kube.cli.kind import config as configs
+from kube.cli.kind.arguments import rewrite_arguments
 from kube.cli.kind.clusters import PREFIX, get_named_cluster, list_running_kind_clusters
 from kube.cli.stand_ins import PYTHON
 from kube.cli.up.detached import launch_detached_cluster
@@ -55,6 +57,7 @@ def _make_cluster_name_option(default: str = "kind") -> Callable[[F], F]:
         "-n",
         default=default,
         envvar="KIND_CLUSTER_NAME",
+        callback=lambda _, __, name: name or default,
         help="The cluster's name.  [default: kind]",
     )
 
@@ -62,9 +65,22 @@ def _make_cluster_name_option(default: str = "kind") -> Callable[[F], F]:
 _kubeconfig_option: Final = click.option(
     "--kubeconfig", "path", default="", help="The file to change instead of $KUBECONFIG or ~/.kube/config."
 )
+_internal_option: Final = click.option(
+    "--internal",
+    is_flag=True,
+    expose_value=False,
+    callback=lambda _, __, is_set: (
+        is_set and _refuse("--internal", "there is no Docker network with the nodes' names")
+    ),
+    help="Not supported.",
+)
 _nodes_option: Final = click.option(
     "--nodes", multiple=True, help="All nodes share their images, so all get them."
 )
+
+
+def _refuse(what: str, why: str) -> None:
+    raise CommandError(f"{what} is not supported here, because {why}")
 
 
 def _print_stderr(text: str) -> None:
@@ -133,12 +149,8 @@ for _group in (create, delete, get, export, load):
 
 @create.command("cluster")
 @_make_cluster_name_option(default="")
-@click.option(
-    "--config", "file", type=click.File("rb"), help="kind's configuration file, or - for standard input."
-)
-@click.option(
-    "--image", default="", help="Has no effect, and is reported unless it has this cluster's version."
-)
+@click.option("--config", "file", default="", help="kind's configuration file, or - for standard input.")
+@click.option("--image", default="", help="Only the Kubernetes version in its tag is used.")
 @click.option("--wait", default="0s", help="The nodes are always Ready when this command returns.")
 @click.option("--retain", is_flag=True, help="The log of a failed start is always kept.")
 @_kubeconfig_option
@@ -148,7 +160,7 @@ def create_cluster(
     /,
     *,
     name: str,
-    file: IO[bytes] | None,
+    file: str,
     image: str,
     wait: str,
     path: str,
@@ -159,15 +171,23 @@ def create_cluster(
         duration_nanoseconds(wait)
     except TimeError as error:
         raise CommandError(f'invalid argument "{wait}" for "--wait" flag: {error}') from None
-    config = configs.KindConfig() if file is None else configs.read(file.read(), file.name)
+    data, source = configs.DEFAULT_FILE, "<stdin>" if file == "-" else file
+    if file:
+        with click.open_file(file, "rb") as stream:
+            data = stream.read()
+    config = configs.read(data, source)
     name = _validate_cluster_name(name or config.name or "kind")
     if name in list_running_kind_clusters():
         raise CommandError(
             f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
         )
-    settings = chosen | configs.build_cluster_settings(config, name, image, chosen["runtime"])
     _print_stderr(f'Creating cluster "{name}" ...')
-    facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", name, json.dumps(settings)])[1]
+    options = json.dumps(chosen | {"name": name, "image": image})
+    with TemporaryDirectory() as folder:
+        (copy := Path(folder, "kind.yaml")).write_bytes(data)
+        facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", name, options, source, str(copy)])[
+            1
+        ]
     _print_stderr(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
     _print_stderr(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
     for of_node, port in facts["published"].items():
@@ -227,6 +247,7 @@ def get_nodes(name: str, all_clusters: bool) -> None:
 
 
 @get.command("kubeconfig")
+@_internal_option
 @_make_cluster_name_option()
 def get_kubeconfig(name: str) -> None:
     """Prints the cluster's kubeconfig."""
@@ -234,6 +255,7 @@ def get_kubeconfig(name: str) -> None:
 
 
 @export.command("kubeconfig")
+@_internal_option
 @_make_cluster_name_option()
 @_kubeconfig_option
 def export_kubeconfig(name: str, path: str) -> None:
@@ -293,6 +315,23 @@ def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, 
     images.load_archives(_find_cluster(name, nodes), archives)
 
 
+@kind.command(context_settings={"ignore_unknown_options": True})
+@click.argument("arguments", nargs=-1, expose_value=False)
+def build() -> None:
+    """Not supported."""
+    _refuse("kind build", "nodes have no images: choose a version with kube kind --kubernetes-version")
+
+
+@kind.command()
+@click.argument("shell", type=click.Choice(("bash", "fish", "powershell", "zsh")))
+def completion(shell: str) -> None:
+    """Prints the completion script for a shell."""
+    if (script := get_completion_class(shell)) is None:
+        _refuse(f"completion for {shell}", "the replacement is a POSIX shell script")
+    else:
+        click.echo(script(kind, {}, "kind", "_KIND_COMPLETE").source())
+
+
 @kind.command()
 def version() -> None:
     """Prints the version."""
@@ -322,7 +361,7 @@ def main() -> None:
     _add_global_options(kind)
     try:
         require_utf8_arguments(kind).main(
-            sys.argv[2:] or ["--help"], "kind", standalone_mode=False, obj=json.loads(sys.argv[1])
+            rewrite_arguments(kind, sys.argv[2:]), "kind", standalone_mode=False, obj=json.loads(sys.argv[1])
         )
     except click.ClickException as error:
         _exit_with_error(error.format_message())

@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from kube.cli.kind.arguments import rewrite_arguments
 from kube.cli.kind.docker import parse_build_tags
+from kube.cli.kind.program import kind
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.kind.harness import Shell, require_runtime
 from tests.docs.test_real_containers import save
@@ -72,15 +74,18 @@ def test_a_failed_start_leaves_no_cluster(shell: Shell) -> None:
 def test_mistakes_are_named(shell: Shell) -> None:
     shell.install("--runtime simulated")
     for command, message in {
-        "build node-image": "No such command 'build'",
+        "build node-image": "kind build is not supported",
         "create cluster --name ../x": "not a valid cluster name",
         "create cluster --wait 5": 'invalid argument "5" for "--wait"',
         "get kubeconfig --internal": "--internal",
+        "create cluster --retain=maybe": 'invalid argument "maybe" for "--retain"',
+        "create cluster --config missing": "No such file or directory: 'missing'",
         "export logs": 'unknown cluster "kind"',
     }.items():
         said = shell.run(f"kind {command}", code=1).stderr
         assert said.startswith("ERROR: ")
         assert message in said
+    assert "_KIND_COMPLETE" in shell.run("kind completion zsh").stdout
     assert shell.run("kind version").stdout.startswith("kind v0.")
     assert "needs the runtime" in shell.run("kube kind --runtime simulated --host-image a", code=2).stderr
 
@@ -105,6 +110,74 @@ def test_docker_skips_only_the_builds_of_host_images(shell: Shell) -> None:
 )
 def test_builds_are_recognized(command: str, tags: list[str]) -> None:
     assert parse_build_tags(command.split()) == tags
+
+
+@pytest.mark.parametrize(
+    ("given", "rewritten"),
+    [
+        ("create cluster --retain=false -n=a", "create cluster -n a"),
+        ("create --name cluster cluster --retain=1", "create cluster --name cluster --retain"),
+        ("delete clusters --all --all=false a", "delete clusters a"),
+        ("help get nodes", "get nodes --help"),
+        ("", "--help"),
+    ],
+)
+def test_the_command_line_has_the_syntax_of_cobra(given: str, rewritten: str) -> None:
+    assert rewrite_arguments(kind, given.split()) == rewritten.split()
+
+
+PATCHED = """
+networking: {ipFamily: dual}
+kubeadmConfigPatches:
+- |
+  kind: ClusterConfiguration
+  apiServer:
+    extraArgs: {audit-policy-file: /policies/audit.yaml, audit-log-path: /policies/audit.log, runtime-config: batch/v1=false}
+    extraVolumes: [{name: policies, hostPath: /files, mountPath: /policies}]
+  controllerManager: {extraArgs: {controllers: "*,-deployment"}}
+  scheduler: {extraArgs: {config: /files/scheduler.yaml, v: "3"}}
+- |
+  kind: KubeletConfiguration
+  maxPods: 200
+  systemReserved: {cpu: 500m}
+  kubeReserved: {cpu: 1}
+nodes:
+- extraMounts: [{hostPath: ., containerPath: /files}]
+"""
+SCHEDULER = """
+apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+clientConnection: {kubeconfig: /etc/kubernetes/scheduler.conf}
+profiles: [{schedulerName: own}]
+"""
+
+
+@pytest.mark.long
+def test_a_running_cluster_has_the_settings_of_the_patches(shell: Shell) -> None:
+    (shell.home / "scheduler.yaml").write_text(SCHEDULER)
+    (shell.home / "audit.yaml").write_text(
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}"
+    )
+    shell.install("--runtime simulated --kubernetes-version 1.35 --feature-gates HostnameOverride=false")
+    said = shell.run("kind create cluster --config -", HEAD + PATCHED).stderr
+    assert "scheduler.extraArgs.v has no effect" in said
+
+    def kubectl(arguments: str, code: int = 0) -> str:
+        return shell.run(f"{shlex.quote(first_kubectl())} {arguments}", code=code).stdout
+
+    assert json.loads(kubectl("get --raw /version"))["minor"] == "35"
+    (node,) = json.loads(kubectl("get nodes -o json"))["items"]
+    assert (node["status"]["allocatable"]["pods"], node["status"]["allocatable"]["cpu"]) == ("200", "30500m")
+    kubectl("get --raw /apis/batch/v1", code=1)
+    kubectl("create deployment idle --image a")
+    overrides = json.dumps({"spec": {"schedulerName": "own", "hostnameOverride": "a"}})
+    kubectl(f"run web --image a --overrides {shlex.quote(overrides)}")
+    kubectl(f"wait pod/web --for condition=Ready --timeout {READY}s")
+    (pod,) = json.loads(kubectl("get pods,replicasets -o json"))["items"]
+    assert "hostnameOverride" not in pod["spec"]
+    assert [":" in each["ip"] for each in pod["status"]["podIPs"]] == [False, True]
+    assert "fd00:10:96::/112" in kubectl("get servicecidrs")
+    assert '"name":"idle"' in (shell.home / "audit.log").read_text()
 
 
 NETWORKED = """
