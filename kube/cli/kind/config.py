@@ -15,10 +15,14 @@ class _Section(Struct, rename="camel"):
 
 class Mount(_Section):
     host_path: str
-    container_path: Annotated[str, Meta(pattern="^/")]
+    container_path: str
     read_only: bool = False
     selinux_relabel: bool = False
     propagation: Literal["None", "HostToContainer", "Bidirectional", ""] = "None"
+
+    def __post_init__(self) -> None:
+        if not self.container_path.startswith("/"):
+            raise FieldError("containerPath", "this must be an absolute path")
 
 
 class PortMapping(_Section):
