@@ -10,7 +10,7 @@ import click
 import msgspec
 
 from kube.api.releases.features import FEATURE_SPECS, resolve_features
-from kube.apimachinery.time import duration_seconds
+from kube.apimachinery.time import Duration, duration_seconds
 from kube.cli.envtest.apiserver import apiserver
 from kube.cli.envtest.settings import api_settings_from_flags
 from kube.cli.errors import warn
@@ -55,7 +55,7 @@ def build_api_server_settings(
     for name in names:
         if name.replace("_", "-").partition("=")[0] in _ENVTEST_ONLY_FLAGS:
             raise fields.error(_API_FLAG + name, f"{_API_FLAG}{name} {UNSUPPORTED}")
-        values = fields.take(_API_FLAG + name, _parse_repeated_flag, [])
+        values = fields.take(_API_FLAG + name, _parse_repeated_flag, list[str]())
         with fields.locate_errors(_API_FLAG + name):
             if name == "audit-log-path":
                 values = [_find_audit_log(find_file, each, audit_log) for each in values]
@@ -143,7 +143,7 @@ def build_component_settings(fields: Fields, node: KindNodeConfig) -> dict[str, 
 
 
 def _parse_period(value: object) -> float:
-    if (seconds := duration_seconds(format_value(value))) <= 0:
+    if (seconds := duration_seconds(Duration(format_value(value)))) <= 0:
         raise ValueError("this must be positive")
     return seconds
 

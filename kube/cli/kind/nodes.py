@@ -51,10 +51,10 @@ def build_kubelet_fields(
         own, flags + "feature-gates"
     )
     warn(list_component_gate_warnings("the kubelet's feature gates", gates, settings))
-    labels = node.labels | take_flag("node-labels", _parse_pairs, {})
-    taints = shared.take(_KUBELET + "registerWithTaints", _parse_taints, [])
+    labels = node.labels | take_flag("node-labels", _parse_pairs, dict[str, str]())
+    taints = shared.take(_KUBELET + "registerWithTaints", _parse_taints, list[Taint]())
     if node.role == "worker":
-        taints = own.take(registration + "taints", _parse_taints, []) or taints
+        taints = own.take(registration + "taints", _parse_taints, list[Taint]()) or taints
     taints = take_flag("register-with-taints", _parse_taint_flag, taints)
     if node.role == "control-plane":
         labels[CONTROL_PLANE] = ""

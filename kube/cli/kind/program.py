@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import click
 from click.shell_completion import get_completion_class
@@ -65,22 +65,23 @@ def _make_cluster_name_option(default: str = "kind") -> Callable[[F], F]:
 _kubeconfig_option: Final = click.option(
     "--kubeconfig", "path", default="", help="The file to change instead of $KUBECONFIG or ~/.kube/config."
 )
-_internal_option: Final = click.option(
-    "--internal",
-    is_flag=True,
-    expose_value=False,
-    callback=lambda _, __, is_set: (
-        is_set and _refuse("--internal", "there is no Docker network with the nodes' names")
-    ),
-    help="Not supported.",
-)
 _nodes_option: Final = click.option(
     "--nodes", multiple=True, help="All nodes share their images, so all get them."
 )
 
 
-def _refuse(what: str, why: str) -> None:
+def _refuse(what: str, why: str) -> NoReturn:
     raise CommandError(f"{what} is not supported here, because {why}")
+
+
+def _refuse_internal(_: click.Context, __: click.Parameter, is_set: bool) -> None:
+    if is_set:
+        _refuse("--internal", "there is no Docker network with the nodes' names")
+
+
+_internal_option: Final = click.option(
+    "--internal", is_flag=True, expose_value=False, callback=_refuse_internal, help="Not supported."
+)
 
 
 def _print_stderr(text: str) -> None:
@@ -328,8 +329,7 @@ def completion(shell: str) -> None:
     """Prints the completion script for a shell."""
     if (script := get_completion_class(shell)) is None:
         _refuse(f"completion for {shell}", "the replacement is a POSIX shell script")
-    else:
-        click.echo(script(kind, {}, "kind", "_KIND_COMPLETE").source())
+    click.echo(script(kind, {}, "kind", "_KIND_COMPLETE").source())
 
 
 @kind.command()

@@ -196,7 +196,7 @@ def _take_subnets(fields: Fields, name: str, family: str, used: dict[Network, st
             used[subnet] = name
         return subnets
 
-    if not (found := fields.take(_NETWORKING + name, parse, [])):
+    if not (found := fields.take(_NETWORKING + name, parse, list[Network]())):
         raise fields.error(_NETWORKING + name, f"a cluster without a {name} {UNSUPPORTED}")
     return found
 
