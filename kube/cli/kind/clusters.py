@@ -5,6 +5,8 @@ from typing import Final
 from kube.cli.clusters import Facts, NamedCluster, list_running_clusters
 
 PREFIX: Final = "kind-"
+AUDIT_LOG: Final = "audit.log"
+"""The file in a cluster's directory for an audit log that kind would keep inside the node."""
 
 
 def get_named_cluster(name: str) -> NamedCluster:

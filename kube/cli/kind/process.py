@@ -20,7 +20,7 @@ from kube.base import logging
 from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import image_directory
-from kube.cli.kind.clusters import PREFIX
+from kube.cli.kind.clusters import AUDIT_LOG, PREFIX
 from kube.cli.runner import run
 from kube.cli.up.detached import redirect_output_to_log
 from kube.client.errors import KubeconfigError
@@ -75,6 +75,7 @@ def main() -> None:
         settings = _build_settings(*sys.argv[2:])
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
+        (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name
         from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
         logging.configure(level="WARNING")

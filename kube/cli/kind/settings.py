@@ -14,7 +14,7 @@ from kube.apimachinery.config_files import FieldError, Path, build_error_at_fiel
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.cli.errors import warn
 from kube.cli.kind import control_plane, nodes
-from kube.cli.kind.clusters import get_named_cluster
+from kube.cli.kind.clusters import AUDIT_LOG, get_named_cluster
 from kube.cli.kind.config import UNSUPPORTED, KindConfig, read
 from kube.cli.kind.fields import Fields, decode_value, flatten, format_value
 from kube.cli.kind.kubeadm import patch_node_config
@@ -65,7 +65,7 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
     gates = control_plane.select_api_server_gates(
         shared, options.feature_gates, version, is_for_older_version=is_older
     )
-    audit_log = get_named_cluster(options.name).directory / "audit.log"
+    audit_log = get_named_cluster(options.name).directory / AUDIT_LOG
     settings = control_plane.build_api_server_settings(shared, first, version, gates, audit_log)
     warn(control_plane.list_gate_warnings(shared, settings))
     if set(control_plane.take_cert_sans(shared)) - {
