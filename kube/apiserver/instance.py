@@ -514,7 +514,8 @@ class ApiServerInstance:
             test_bench=test_bench,
             trace=None if self._causes.tracer is None else partial(traces.trace_request, self._causes.tracer),
         )
-        names, given = (options.host, advertised_address(options.host)), options.serving_certificate
+        names = (options.host, advertised_address(options.host), *options.cert_sans)
+        given = options.serving_certificate
         current = AutoRenewingKeyPair(
             lambda now: self.authority.issue_server_cert(now, names, self._service_ip), self._host_now
         )

@@ -47,6 +47,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The API versions and resources to enable or disable, as in ``{"batch/v1": False}``."""
     serving_certificate: tuple[bytes, bytes] | None = None
     """The serving certificate and key in PEM format. If None, the cluster CA issues and renews them."""
+    cert_sans: tuple[str, ...] = ()
+    """More host names and IP addresses for the certificates that the cluster CA issues."""
     service_range: str = DEFAULT_CIDR
     """The Service CIDR, or two comma-separated CIDRs for dual-stack."""
     tuning: Tuning = Tuning()

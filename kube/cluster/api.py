@@ -200,6 +200,7 @@ class ClusterApiServer:
             features=self.features,
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
+            cert_sans=tuple(config.cert_sans),
             service_range=config.service_cluster_ip_range,
             tuning=config.tuning,
             aggregates_roles="clusterrole-aggregation" in self._controllers,

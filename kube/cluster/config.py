@@ -173,6 +173,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """The API server's TLS certificate and key, as PEM data or file paths. If set, clients must trust this
     certificate's CA instead of the CA in ``kubeconfig()``.
     """
+    cert_sans: Sequence[str] = ()
+    """More host names and IP addresses for the API server's certificate. Not used with ``serving_certificate``."""
     watches_first: bool = False
     """Whether to send a write's watch events before its HTTP response, which keeps client caches fresher.
     Each event then costs one socket write per watch.

@@ -68,12 +68,7 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
     audit_log = get_named_cluster(options.name).directory / AUDIT_LOG
     settings = control_plane.build_api_server_settings(shared, first, version, gates, audit_log)
     warn(control_plane.list_gate_warnings(shared, settings))
-    if set(control_plane.take_cert_sans(shared)) - {
-        "localhost",
-        "127.0.0.1",
-        config.networking.api_server_address,
-    }:
-        warn(["certSANs has no effect: the certificate is for localhost and apiServerAddress"])
+    settings["cert_sans"] = control_plane.take_cert_sans(shared)
     settings |= control_plane.build_component_settings(shared, first)
     settings |= _build_network_settings(config, options, shared)
     settings |= _build_node_settings(config, options, patched, settings)

@@ -133,6 +133,7 @@ kubeadmConfigPatches:
   kind: ClusterConfiguration
   apiServer:
     extraArgs: {audit-policy-file: /policies/audit.yaml, audit-log-path: /policies/audit.log, runtime-config: batch/v1=false}
+    certSANs: [docker]
     extraVolumes: [{name: policies, hostPath: /files, mountPath: /policies}]
   controllerManager: {extraArgs: {controllers: "*,-deployment"}}
   scheduler: {extraArgs: {config: /files/scheduler.yaml, v: "3"}}
@@ -168,6 +169,8 @@ def test_a_running_cluster_has_the_settings_of_the_patches(shell: Shell) -> None
     assert json.loads(kubectl("get --raw /version"))["minor"] == "35"
     (node,) = json.loads(kubectl("get nodes -o json"))["items"]
     assert (node["status"]["allocatable"]["pods"], node["status"]["allocatable"]["cpu"]) == ("200", "30500m")
+    kubectl("get nodes --tls-server-name docker")
+    kubectl("get nodes --tls-server-name other", code=1)
     kubectl("get --raw /apis/batch/v1", code=1)
     kubectl("create deployment idle --image a")
     overrides = json.dumps({"spec": {"schedulerName": "own", "hostnameOverride": "a"}})
