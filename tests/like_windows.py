@@ -18,11 +18,13 @@ UNIX_NAMES = {
     "getuid killpg mkfifo pread pwrite register_at_fork sched_getaffinity setsid sysconf uname",
     "signal": "SIGALRM SIGCHLD SIGCONT SIGHUP SIGKILL SIGPIPE SIGQUIT SIGSTOP SIGUSR1 SIGUSR2 SIGWINCH",
     "socket": "AF_NETLINK AF_UNIX SOCK_CLOEXEC",
+    "subprocess": "",
     "sys": "",
 }
 WINDOWS_VALUES: dict[str, dict[str, object]] = {
     "sys": {"platform": "win32"},
     "os": {"name": "nt", "O_BINARY": 0},
+    "subprocess": {"DETACHED_PROCESS": 0x8, "CREATE_NEW_PROCESS_GROUP": 0x200},
 }
 _import = builtins.__import__
 

@@ -33,6 +33,7 @@ BESIDE = {
     "kube/cel/interpreter": "tests/cel",
     "kube/cel/syntax": "tests/cel",
     "kube/cli/token": "tests/cli/join",
+    "kube/client/classes": "tests/sdk",
     "kube/kubelet/objects": "tests/actors/node/kubelet",
     "kube/apiserver/admission/plugins": "tests/apiserver/admission",
 }

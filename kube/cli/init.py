@@ -8,15 +8,16 @@ from typing import Final
 
 import click
 
+from kube.base.extras import build_pip_install_command
 from kube.cli.errors import CommandError
 
 PACKAGE: Final = Path(__file__).parents[1]
 TEMPLATES: Final = {
-    "operator": ("controller", "pip install pytest mypy && pytest"),
-    "web": ("web", "pip install fastapi uvicorn && uvicorn app:app"),
-    "what-if": ("what-if", "kube simulate today.yaml autoscaled.yaml"),
+    "operator": ("controller", ("pytest", "mypy"), "pytest"),
+    "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
+    "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
 }
-"""Maps each template to its directory in ``examples``, and to the command that runs it."""
+"""Maps each template to its directory in ``examples``, the packages that it needs, and the command that runs it."""
 
 
 @click.command()
@@ -30,7 +31,7 @@ def init(template: str, directory: Path) -> None:
     web       a FastAPI application with a cluster inside
     what-if   scenarios for kube simulate, with a dump of a cluster
     """  # noqa: D301  # \b keeps click from wrapping the table
-    folder, command = TEMPLATES[template]
+    folder, packages, command = TEMPLATES[template]
     bundled = PACKAGE / "bundled"  # only a wheel has it
     source = (bundled if bundled.is_dir() else PACKAGE.parent) / "examples" / folder
     names = sorted(each.name for each in source.iterdir() if each.is_file() and not each.name.startswith("."))
@@ -45,4 +46,7 @@ def init(template: str, directory: Path) -> None:
         raise CommandError(
             f"cannot write to {directory}: {error.strerror}; choose another directory"
         ) from None
-    click.echo(f"Wrote {', '.join(names)}. Next:\n  cd {shlex.quote(str(directory))} && {command}")
+    click.echo(f"Wrote {', '.join(names)}. Next:")
+    if packages:
+        click.echo(f"  {build_pip_install_command(*packages)}")
+    click.echo(f"  cd {shlex.quote(str(directory))} && {command}")

@@ -42,10 +42,11 @@ from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import Watch
-from kube.sdk.objects import Object, ObjectClient, Target, get_user_class, treat_bare_name_as_pod
+from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
+from kube.sdk.resolution import get_user_class
 from kube.sdk.watch import ResumingWatch
 
 if TYPE_CHECKING:

@@ -34,10 +34,10 @@ from kube.client.kinds import Kind, T
 from kube.client.leaderelection.elector import LeaderGatedTransport
 from kube.client.typed import Selector, TypedClient, build_request_options
 from kube.sdk.client import Client
-from kube.sdk.objects import get_user_class
 from kube.sdk.probes import serve_probes
 from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
 from kube.sdk.reported import ErrorLoggingTransport
+from kube.sdk.resolution import get_user_class
 
 
 @check_argument_types(client=identity_converter)

@@ -1,42 +1,38 @@
-"""Converts user-supplied objects (typed objects, dicts and manifests) and resolves their kinds for ``TypedClient``."""
+"""The methods of the public client that read and write objects."""
 
 import os
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import nullcontext
 from copy import copy
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, cast, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, overload
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.autoscaling_v1 import Scale
-from kube.api.types.core_v1 import Pod, Secret
-from kube.apimachinery.errors import ApiError, NotFoundError, bad_request
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery.errors import NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.base.clock import Clock, SystemClock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.events import EventRecorder
-from kube.client.http.transport import HTTPTransport
-from kube.client.interface import ObjectList, RequestOptions, Transport, Verb
+from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T, is_user_class
-from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClient
-from kube.sdk.kinds import KindResolver
+from kube.client.kinds import Kind, T
+from kube.client.typed import PatchBody, PatchName, PropagationPolicy
+from kube.sdk.resolution import ResolvingClient, get_user_class
 
 if TYPE_CHECKING:
     from kube.client.classes import codec
     from kube.client.classes import transport as class_transport
     from kube.client.classes.model import CustomResource
-    from kube.sdk import conditions, convert, manifests, owners, sources
+    from kube.sdk import conditions, manifests, owners, sources
 else:
     # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
     class_transport = LazyModule("kube.client.classes.transport")
     codec = LazyModule("kube.client.classes.codec")
-    convert = LazyModule("kube.sdk.convert")
     sources = LazyModule("kube.sdk.sources")
     conditions = LazyModule("kube.sdk.conditions")
     manifests = LazyModule("kube.sdk.manifests")
@@ -50,7 +46,7 @@ Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
 """An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
 
 
-class ObjectClient(TypedClient):
+class ObjectClient(ResolvingClient):
     """The ``Client`` methods that read and write objects."""
 
     def __init__(
@@ -64,8 +60,6 @@ class ObjectClient(TypedClient):
     ) -> None:
         super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
         self.clock = SystemClock() if clock is None else clock
-        self._http: Any = transport if hasattr(transport, "open_websocket") else None
-        self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
         self._field_manager = "kube-actors"
         self._recorder: EventRecorder | None = None
 
@@ -500,162 +494,6 @@ class ObjectClient(TypedClient):
         if resource.subresource("scale") is None:
             raise bad_request(f"{resource.group_resource} can't be scaled: they have no subresource scale")
         return resource, name, namespace
-
-    # Conversion of user input for TypedClient
-
-    async def discover(self, kind: Kind[Any]) -> Resource:
-        """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind yet."""
-        return await self._kinds.resolve(self.resource, kind)
-
-    async def _resolve_target(
-        self, given: Any, name: str, namespace: str | None
-    ) -> tuple[Resource, str, str]:
-        """Returns the resource, name and namespace that a ``Target`` refers to."""
-        if models.is_kubernetes_client_model(given):
-            given = models.to_manifest(given)
-        if isinstance(given, Mapping):
-            resource, metadata = (
-                await self._kinds.resolve_gvk(*convert.get_type_meta(given)),
-                given.get("metadata") or {},
-            )
-            name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
-        elif isinstance(given, str) and not name:
-            kind, _, name = given.partition("/")
-            resource = await self.discover(kind)
-        elif isinstance(given, type) or not hasattr(given, "metadata"):
-            models.reject_foreign_object(given)
-            resource = await self.discover(given)
-        else:
-            if not (hasattr(given, "api_version") and hasattr(given.metadata, "namespace")):
-                models.reject_foreign_object(given)
-            resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
-            name, namespace = given.metadata.name, namespace or given.metadata.namespace
-        if not name:
-            raise ValueError("resource name may not be empty")
-        return resource, name, self._resolve_namespace(resource, namespace)
-
-    async def _decode_manifest_item(
-        self, item: "sources.ManifestItem", *, lenient: bool = False
-    ) -> tuple[Any, ApiError | None]:
-        """Returns the typed object, and an error if the item has unknown fields. Over HTTP, unknown fields
-        are left for the server to check, because a newer server may know them.
-        """
-        try:
-            await self._kinds.resolve_gvk(*item.type)
-        except LookupError as unknown_kind:
-            try:
-                item.decode(self.resources)
-            except ApiError as error:  # raise the decoding error, because it has the line number
-                for problem in str(unknown_kind).split("; ")[1:]:
-                    error.add_note(problem)
-                raise
-        if self._http is None and not lenient:
-            return item.decode(self.resources), None
-        return item.decode_leniently(self.resources)
-
-    async def _send_write(
-        self,
-        verb: Verb,
-        obj: Any,
-        namespace: str | None,
-        options: RequestOptions,
-        subresource: str = "",
-        **_: Any,
-    ) -> Any:
-        warnings: list[str] = []
-        body, unknown = None, None
-        if models.is_kubernetes_client_model(obj):
-            obj = models.to_manifest(obj)
-        if type(obj) is Secret:
-            mistakes.warn_of_str_in_secret_data(obj)
-        elif isinstance(obj, Mapping):
-            tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
-            obj, unknown = await self._decode_manifest_item(sources.ManifestItem(tree), lenient=lenient)
-            if unknown is not None and self._http is not None:
-                body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
-            elif unknown is not None and options.field_validation == "Warn":
-                warnings += unknown.message.split("; ")
-        elif type(obj) not in self._resources_by_type:
-            await self._discover_object_kind(obj)
-        try:
-            with nullcontext() if unknown is None else manifests.translate_unknown_field_error(unknown):
-                written = await super()._send_write(
-                    verb, obj, namespace, options, subresource, warnings=warnings, body=body
-                )
-        except NotFoundError as error:
-            mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)
-            raise
-        except (ApiError, AttributeError, TypeError) as error:
-            if (
-                getattr(error, "code", 400) == 400
-                and not is_user_class(type(obj))
-                and (better := mistakes.explain_invalid_object(obj, type(obj)))
-            ):
-                raise better from None
-            raise
-        return self._report_warnings_and_track_crd(written, options, warnings)
-
-    async def _discover_object_kind(self, obj: Any) -> None:
-        models.reject_foreign_object(obj)
-        if is_user_class(type(obj)):
-            codec.inspect_class(type(obj))
-        if not (hasattr(obj, "api_version") and hasattr(obj, "metadata")) or isinstance(obj, type):
-            raise TypeError(
-                f"pass a dict or an object, not {type(obj).__name__}: apply takes classes, strings, paths and lists"
-            )
-        await self._kinds.resolve_gvk(obj.api_version, obj.kind)
-
-    async def _send_named_request(
-        self,
-        verb: Verb,
-        kind: Kind[Any],
-        name: str,
-        namespace: str | None,
-        options: RequestOptions,
-        **more: Any,
-    ) -> Any:
-        known: Kind[Any] = kind
-        if not isinstance(kind, Resource) and not (
-            isinstance(kind, type) and kind in self._resources_by_type
-        ):
-            resource = await self.discover(kind)
-            known = get_user_class(kind) or get_user_class(more.get("body")) or resource
-        warnings: list[str] = []
-        try:
-            result = await super()._send_named_request(
-                verb, known, name, namespace, options, warnings=warnings, **more
-            )
-        except NotFoundError as error:
-            mistakes.add_status_subresource_hint(error, self.resource(known), more.get("subresource", ""))
-            raise
-        return (
-            result
-            if verb in ("get", "delete")
-            else self._report_warnings_and_track_crd(result, options, warnings)
-        )
-
-    def _report_warnings_and_track_crd(
-        self, written: Any, options: RequestOptions, warnings: list[str]
-    ) -> Any:
-        if warnings:
-            mistakes.warn_about_unknown_fields(warnings, written)
-        if type(written) is CustomResourceDefinition and not options.dry_run:
-            self._kinds.add_pending_crd(written)
-        return written
-
-    async def _send_collection_request(
-        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
-    ) -> ObjectList[Any]:
-        resource = await self.discover(kind)
-        return await super()._send_collection_request(
-            verb, get_user_class(kind) or resource, namespace, options
-        )
-
-
-def get_user_class(target: object) -> type[Any] | None:
-    """Returns the user's class if the target is one, or an instance of one."""
-    cls = target if isinstance(target, type) else type(target)
-    return cls if is_user_class(cls) else None
 
 
 def treat_bare_name_as_pod(target: Any) -> Any:

@@ -20,23 +20,12 @@ from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
 from kube.shake.core.baseline import judge_baseline_run
 from kube.shake.core.connections import describe_unreachable_addresses
-from kube.shake.core.differences import Difference, new_difference
-from kube.shake.core.judge import (
-    find_differences,
-    find_differences_before_fault,
-    find_new_differences_after_fault,
-    truncate_baselines_to_checkpoint,
-)
+from kube.shake.core.differences import Difference
+from kube.shake.core.judge import find_differences
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
-from kube.shake.core.oracles import (
-    HISTORY_PATTERNS,
-    SpecChangeTestRuns,
-    UpdateVersusCreateComparer,
-    is_change_rejected,
-    is_change_reverted,
-)
+from kube.shake.core.oracles import HISTORY_PATTERNS, SpecChangeTestRuns
 from kube.shake.core.pace import (
     drop_runs_that_ended_too_early,
     has_longer_polling_period,
@@ -51,39 +40,16 @@ from kube.shake.core.plan import (
     interleave_fault_kinds,
     plan_faults,
 )
-from kube.shake.core.progress import (
-    explain_premature_difference,
-    explain_unfinished_change_trial,
-    explain_unfinished_fault_trial,
-)
 from kube.shake.core.records import RecordedRun
-from kube.shake.core.report import (
-    OUT_OF_BUDGET,
-    Finding,
-    Outcome,
-    ShakeResult,
-    Verdict,
-    format_writes_around_fault,
-    record_trial_outcome,
-)
-from kube.shake.core.scheduling import LOST_RACE_REASON, describe_unschedulable_pods, has_other_pods_pending
+from kube.shake.core.report import OUT_OF_BUDGET, Finding, Outcome, ShakeResult, record_trial_outcome
+from kube.shake.core.scheduling import describe_unschedulable_pods
+from kube.shake.evaluation import TrialEvaluator
 from kube.shake.samples import RevertibleSampleEdit, SampleTestGenerator, load_sample_resource_tests
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
-from kube.shake.trial import (
-    LOG_LINES,
-    FaultInjectionTrial,
-    list_cluster_ip_ranges,
-    new_cluster,
-    open_trial,
-    run_cluster,
-)
+from kube.shake.trial import FaultInjectionTrial, list_cluster_ip_ranges, new_cluster, open_trial, run_cluster
 
 _MAX_ATTEMPTS_ON_LEASE_LOSS: Final = 5
 _NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
-_PLAIN_LISTS_CAVEAT: Final = (
-    " The trial ran with KUBE_FEATURE_WatchListClient=false, and the finding depends on it: only an operator "
-    "that does not use streaming lists, or a cluster without them, can get into this state."
-)
 _LOST_LEASE_LOG_PATTERN: Final = re.compile(r"leader ?election lost")
 """The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
 
@@ -118,7 +84,7 @@ class FaultTrialRunner:
         self._numbers = count(1)
         self._noise = NoisyFieldDetector()
         self._samples = SampleTestGenerator((), settings.timeout)
-        self._masks_of_changes = self._masks
+        self._evaluator = self._new_evaluator(())
         self._run_seconds = 0.0
         self._baseline_findings: dict[PlannedFault, Finding] = {}
 
@@ -170,7 +136,7 @@ class FaultTrialRunner:
             run, self._masks, is_generated=self._is_test_generated
         ).items():
             if (finding := self._baseline_findings.get(fault)) is None:
-                finding = self._baseline_findings[fault] = self._add_finding(fault, run, [])
+                finding = self._baseline_findings[fault] = self._evaluator.add_finding(fault, run, [])
             for difference in found:
                 if all(each.key != difference.key for each in finding.differences):
                     finding.differences.append(difference)
@@ -260,7 +226,7 @@ class FaultTrialRunner:
         async def evaluate_finished_trials() -> None:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
-                verdict, why = await self._evaluate_trial(fault, first)
+                verdict, why = await self._evaluator.evaluate(fault, first)
                 # "not run" means that the trial has turned out to be impossible.
                 if verdict == "not run":
                     impossible.add(str(fault))
@@ -311,8 +277,8 @@ class FaultTrialRunner:
         fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
             experiment = await self._run_spec_change_experiment(fault)
-            verdict = await self._evaluate_trial(fault, experiment)
-            found = self._new_comparer().find_differences([experiment])
+            verdict = await self._evaluator.evaluate(fault, experiment)
+            found = self._evaluator.new_comparer().find_differences([experiment])
             edit = RevertibleSampleEdit(self._samples.changes[fault.target])
             is_back = bool(found) and found[0].key.step == "revert"
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
@@ -326,16 +292,12 @@ class FaultTrialRunner:
             elif fault.action in BASELINE_ACTIONS:
                 errors = judge_baseline_run(run, self._masks, is_generated=self._is_test_generated).get(fault)
                 verdict = (
-                    self._record_finding(fault, run, errors)
+                    self._evaluator.record_finding(fault, run, errors)
                     if errors
                     else ("not confirmed", "it did not happen again")
                 )
-            elif run.fault_at is None:
-                verdict = _fault_not_triggered_verdict(fault, run)
-            elif found := self._find_differences_after_fault(run):
-                verdict = self._record_finding(fault, run, found)
             else:
-                verdict = self._verdict_when_no_bug_found(run)
+                verdict = self._evaluator.evaluate_once(fault, run)
             record_trial_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
@@ -361,13 +323,27 @@ class FaultTrialRunner:
             raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
 
+    def _new_evaluator(self, cluster_ip_ranges: Sequence[str]) -> TrialEvaluator:
+        return TrialEvaluator(
+            baseline_runs=self._baseline_runs,
+            findings=self.result.findings,
+            masks=self._masks,
+            masks_of_changes=VolatileFieldMasks(
+                [*self._settings.ignore, *HISTORY_PATTERNS], cluster_ip_ranges
+            ),
+            noise=self._noise,
+            replay_command=self._settings.replay,
+            run_trial=self._run_trial,
+            run_patient_experiment=partial(self._run_spec_change_experiment, is_patient=True),
+            record_baseline_run=self._record_baseline_run,
+        )
+
     async def _prepare_snapshot(self) -> None:
         settings = self._settings
         async with run_cluster(new_cluster(settings)) as cluster:
-            self._masks = VolatileFieldMasks(settings.ignore, list_cluster_ip_ranges(cluster.config))
-            self._masks_of_changes = VolatileFieldMasks(
-                [*settings.ignore, *HISTORY_PATTERNS], list_cluster_ip_ranges(cluster.config)
-            )
+            ranges = list_cluster_ip_ranges(cluster.config)
+            self._masks = VolatileFieldMasks(settings.ignore, ranges)
+            self._evaluator = self._new_evaluator(ranges)
             if settings.uses_external_commands:
                 # The server writes the FlowSchema statuses on its first HTTP request. Trigger that now,
                 # before the snapshot, so that the writes don't recur in every trial.
@@ -490,142 +466,6 @@ class FaultTrialRunner:
         return await self._samples.run_spec_change_experiment(
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
-
-    def _new_comparer(self) -> UpdateVersusCreateComparer:
-        return UpdateVersusCreateComparer(self._baseline_runs, self._masks_of_changes)
-
-    async def _evaluate_spec_change_trial(
-        self, fault: PlannedFault, first: SpecChangeTestRuns
-    ) -> tuple[Verdict, str]:
-        """Returns the verdict of a trial that changes the spec of a sample custom resource."""
-        oracles = self._new_comparer()
-        if found := oracles.find_differences([first]):
-            if self._get_matching_finding(found) is not None:
-                return self._record_finding(fault, first.changed, found)
-            # A second, longer run must confirm a new difference. It also shows which fields vary between
-            # runs.
-            second = await self._run_spec_change_experiment(fault, is_patient=True)
-            if repeated := oracles.find_differences([first, second]):
-                reasons = [oracles.explain_premature(second, each) for each in repeated]
-                if all(reasons):
-                    return "not confirmed", f"{repeated[0].what}, but {reasons[0]}"
-                repeated = [each for each, reason in zip(repeated, reasons, strict=True) if not reason]
-                obstacles = [oracles.find_obstacle(each, repeated) for each in (first, second)]
-                if all(obstacles):
-                    return "not confirmed", f"{repeated[0].what}, but {obstacles[1]}"
-                return self._record_finding(fault, second.changed, repeated)
-            if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
-                [second], [first]
-            ):
-                return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
-        if is_change_rejected(first) or not is_change_reverted(first):
-            return "not run", "with changes that are refused"
-        reason = explain_unfinished_change_trial(self._baseline_runs, first.changed, first.sample)
-        return ("not confirmed", reason) if reason else ("clean", "")
-
-    async def _evaluate_trial(
-        self, fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns
-    ) -> tuple[Verdict, str]:
-        """Returns the trial's verdict. A new difference becomes a finding only after two checks: it must
-        recur in a second trial, and it must not occur in an extra baseline run.
-        """
-        if isinstance(first, SpecChangeTestRuns):
-            return await self._evaluate_spec_change_trial(fault, first)
-        # The operator ignores client-go's feature gates, so it can't be given an old state after all.
-        if (
-            fault.action == "stale"
-            and first.streams_lists
-            and not (first.accepts_stale_lists or first.failure)
-        ):
-            return "not run", NO_STALE_LISTS_SKIP_REASON
-        # the fault was never injected, possibly due to a race, so repeat the trial once
-        if first.fault_at is None:
-            first = await self._run_trial(fault)
-        if first.fault_at is None:
-            return _fault_not_triggered_verdict(fault, first)
-        found = self._find_differences_after_fault(first)
-        is_new = self._noise.add_pre_fault_differences(
-            find_differences_before_fault(self._baseline_runs, first, self._masks)
-        )
-        self._noise.add(fault, found)
-        if not found:
-            if is_new:
-                await self._record_baseline_run()
-            return self._verdict_when_no_bug_found(first)
-        if self._get_matching_finding(found) is not None:
-            return self._record_finding(fault, first, found)
-        second = await self._run_trial(fault)
-        is_reproduced = second.fault_at is not None and self._reproduced_differences(first, second)
-        if self._has_other_pods_pending(first) and (
-            not is_reproduced or self._has_other_pods_pending(second)
-        ):
-            return "not confirmed", f"{found[0].what}, but {LOST_RACE_REASON}"
-        if not is_reproduced:
-            return "not confirmed", f"only in one of two trials: {found[0].what}"
-        await self._record_baseline_run()
-        if repeated := self._reproduced_differences(first, second):
-            return self._record_finding(fault, second, repeated)
-        return "not confirmed", f"in a run without faults too: {found[0].what}"
-
-    def _has_other_pods_pending(self, run: RecordedRun) -> bool:
-        return has_other_pods_pending(truncate_baselines_to_checkpoint(run, self._baseline_runs), run)
-
-    def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
-        found = find_new_differences_after_fault(self._baseline_runs, run, self._masks)
-        return [each for each in found if not self._explain_premature(run, each)]
-
-    def _explain_premature(self, run: RecordedRun, difference: Difference) -> str:
-        expected = truncate_baselines_to_checkpoint(run, self._baseline_runs)
-        return explain_premature_difference(difference, run, expected, self._baseline_runs)
-
-    def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
-        """Returns "clean" or "not confirmed" for a run that showed no bug."""
-        if premature := find_new_differences_after_fault(self._baseline_runs, run, self._masks):
-            return "not confirmed", f"{premature[0].what}, but {self._explain_premature(run, premature[0])}"
-        # If the run was unusual even before the fault, that could hide the fault's effect.
-        if early := find_differences_before_fault(self._baseline_runs, run, self._masks):
-            return "not confirmed", f"before the fault: {early[0].what}"
-        reason = explain_unfinished_fault_trial(self._baseline_runs, run)
-        return ("not confirmed", reason) if reason else ("clean", "")
-
-    def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
-        earlier = {each.key for each in self._find_differences_after_fault(first)}
-        return [each for each in self._find_differences_after_fault(second) if each.key in earlier]
-
-    def _get_matching_finding(self, found: Sequence[Difference]) -> Finding | None:
-        keys = {each.key for each in found}
-        same = (each for each in self.result.findings if {one.key for one in each.differences} == keys)
-        return next(same, None)
-
-    def _record_finding(
-        self, fault: PlannedFault, run: RecordedRun, found: list[Difference]
-    ) -> tuple[Verdict, str]:
-        if (finding := self._get_matching_finding(found)) is not None:
-            finding.also.append(str(fault))
-        else:
-            self._add_finding(fault, run, found)
-        return "finding", found[0].what
-
-    def _add_finding(self, fault: PlannedFault, run: RecordedRun, found: list[Difference]) -> Finding:
-        needs_plain_lists = fault.action == "stale" and any(
-            each.streams_lists for each in self._baseline_runs
-        )
-        finding = Finding(
-            trial=str(fault),
-            fault=fault.description + _PLAIN_LISTS_CAVEAT * needs_plain_lists,
-            differences=found,
-            writes=format_writes_around_fault(run),
-            log=run.log.splitlines()[-LOG_LINES:],
-            replay=self._settings.replay(str(fault)),
-        )
-        self.result.findings.append(finding)
-        return finding
-
-
-def _fault_not_triggered_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
-    if run.failure:
-        return "not reached", f"before the fault, {new_difference(run.failure).what}: {run.failure_detail}"
-    return "not reached", fault.never_triggered_reason
 
 
 async def _run_concurrently(works: Sequence[Coroutine[Any, Any, None]]) -> None:

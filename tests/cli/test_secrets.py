@@ -381,6 +381,8 @@ ROWS: dict[str, Row | str] = {
     "bench": bench,
     "envtest": envtest,
     "kind": commands("kind"),
+    "init": commands("init operator project"),
+    "crd": commands("init operator classes", "crd classes/websites.py"),
     "doctor": commands("doctor"),
     "version": commands("version"),
     "image import": image_import,
