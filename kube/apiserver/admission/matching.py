@@ -22,14 +22,12 @@ from kube.apiserver.admission.versions import VersionConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
 
-EXEMPT_KINDS: Final = frozenset(
-    (
-        *("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"),
-        *("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
-        *("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"),
-    )
+_GROUP: Final = "admissionregistration.k8s.io"
+_WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
+_POLICY_KINDS: Final = (
+    *("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
+    *("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"),
 )
-"""These kinds bypass admission webhooks and policies, so that a broken webhook or policy can always be deleted."""
 
 
 class MatchCriteria(Struct, frozen=True):
@@ -63,10 +61,17 @@ def match_criteria_from_rules(
     return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
-def is_exempt_from_dynamic_admission(attributes: AdmissionAttributes, features: EnabledFeatureGates) -> bool:
+def is_admission_policy(attributes: AdmissionAttributes) -> bool:
+    """Policies and their bindings bypass policies, so that a broken one can always be deleted."""
     group, _, kind = attributes.kind
-    if group == "admissionregistration.k8s.io":
-        return kind in EXEMPT_KINDS
+    return group == _GROUP and kind in _POLICY_KINDS
+
+
+def is_exempt_from_webhooks(attributes: AdmissionAttributes, features: EnabledFeatureGates) -> bool:
+    """Only a policy can guard a webhook configuration, so that a broken webhook can always be deleted."""
+    group, _, kind = attributes.kind
+    if group == _GROUP:
+        return kind in _WEBHOOK_KINDS or kind in _POLICY_KINDS
     is_review = (attributes.resource.group, attributes.resource.plural) in REVIEWS
     return is_review and "ExcludeAdmissionWebhookVirtualResources" in features
 

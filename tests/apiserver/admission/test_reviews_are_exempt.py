@@ -1,4 +1,4 @@
-"""No webhook or policy can stop the reviews that authentication and authorization depend on."""
+"""The requests that webhooks and policies can't stop, such as the reviews that authorization depends on."""
 
 import pytest
 from msgspec import convert
@@ -58,3 +58,11 @@ async def test_reviews_pass_what_refuses_everything_else(kube_cluster: Cluster, 
         await client.create(convert({"metadata": {"name": "a"}}, ConfigMap))
     for kind, body in REVIEWS.items():
         assert isinstance(await client.create(convert(body, kind)), kind)
+
+
+async def test_a_policy_guards_webhook_configurations_but_no_policies(kube_cluster: Cluster) -> None:
+    await kube_cluster.client.create_from_manifest(POLICY)
+    for kind in ("Mutating", "Validating"):
+        with pytest.raises(ApiError, match="never"):
+            await kube_cluster.client.create_from_manifest(WEBHOOK % kind)
+    assert len(await kube_cluster.client.create_from_manifest(POLICY.replace("never", "second"))) == 2

@@ -19,7 +19,7 @@ from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_cel_executor
-from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
+from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_webhooks
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
@@ -48,7 +48,7 @@ class Dispatcher:
 
     async def admit(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> Any:
         subject = build_attributes(ctx)
-        if is_exempt_from_dynamic_admission(subject, ctx.features):
+        if is_exempt_from_webhooks(subject, ctx.features):
             return ctx.object
         calls = get_plugin_reinvocation_state(ctx, PLUGIN)
         calls.begin_admission_pass(ctx.object)

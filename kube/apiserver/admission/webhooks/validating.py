@@ -9,7 +9,7 @@ from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_cel_executor
-from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
+from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_webhooks
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
@@ -34,7 +34,7 @@ class Dispatcher:
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
         """Calls all matching webhooks. If several fail, raises the error of the first in configuration order."""
         subject = build_attributes(ctx)
-        if is_exempt_from_dynamic_admission(subject, ctx.features):
+        if is_exempt_from_webhooks(subject, ctx.features):
             return
         forms: dict[tuple[str, str, str], VersionedAdmissionRequest] = {}
         chosen: list[tuple[ConfiguredWebhook, VersionedAdmissionRequest]] = []
