@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from scheduler_objects import node, pod, reasons
 
-from kube.api.types.core_v1 import PodStatus, Toleration
+from kube.api.types.core_v1 import ContainerStatus, PodStatus, Toleration
 from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
@@ -85,6 +85,21 @@ def test_a_pod_that_goes_makes_room(scheduler):
     scheduler.pod_changed(None, bound(first), 0.0)
     waiting(scheduler, second)
     scheduler.pod_changed(bound(first), replace(bound(first), status=PodStatus(phase="Succeeded")), 20.0)
+    assert isinstance(scheduler.schedule_one(20.0), BindPodInstruction)
+
+
+def test_a_pod_makes_room_when_the_kubelet_has_carried_out_its_resize(scheduler):
+    def resized(requests):
+        status = ContainerStatus(
+            name=container.name, resources=replace(container.resources, requests=requests)
+        )
+        return replace(small, status=PodStatus(phase="Running", container_statuses=(status,)))
+
+    small = bound(pod(requests={"cpu": "100m"}))
+    (container,) = small.spec.containers
+    scheduler.pod_changed(None, resized({"cpu": "1"}), 0.0)
+    waiting(scheduler, pod(requests={"cpu": "500m"}))
+    scheduler.pod_changed(resized({"cpu": "1"}), resized({"cpu": "100m"}), 20.0)
     assert isinstance(scheduler.schedule_one(20.0), BindPodInstruction)
 
 

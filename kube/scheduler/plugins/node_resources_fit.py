@@ -304,7 +304,8 @@ class NodeResourcesFit(VectorPlugin):
         """
         if new is None:
             return True
-        before, after = PodSchedulingProperties(old).requests, PodSchedulingProperties(new).requests
+        # The room becomes free when the kubelet reports the resize, and by then the spec no longer changes.
+        before, after = (PodSchedulingProperties(each, use_status=True).requests for each in (old, new))
         return any(
             before.get(name, 0) > after.get(name, 0)
             for name, _ in self._non_ignored_requests(PodSchedulingProperties(pod))
