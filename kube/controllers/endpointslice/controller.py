@@ -2,14 +2,16 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from itertools import chain, islice
 from typing import Any, Final
 
 from msgspec import Struct, field
 
 from kube.api.types.core_v1 import Node, Pod, Service
 from kube.api.types.discovery_v1 import Endpoint, EndpointSlice
-from kube.client.events import WARNING
+from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
+from kube.controllers.endpointslice import topology
 from kube.controllers.endpointslice.endpoint import (
     Ports,
     build_endpoint_ports,
@@ -90,6 +92,8 @@ class EndpointSliceController:
         self._trigger_times = TriggerTimeTracker()
         self._pacing = ReconcileThrottle(environment.monotonic)
         self._states: dict[str, _ServiceState] = {}
+        self._hint_messages: dict[str, dict[str, str]] = {}
+        """For each Service with Topology Aware Routing, the latest Event's message by address type."""
         self._meter = ControllerMetrics(environment.metrics, "endpoint_slice_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -97,8 +101,13 @@ class EndpointSliceController:
             build_service_watch(own_key),
             build_pod_watch(self._services),
             Watch(EndpointSlice, self._queue_keys_for_slice_change, {BY_SERVICE: _service_keys}),
-            Watch(Node),
+            Watch(Node, self._queue_keys_for_node_change),
         )
+
+    def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
+        if self._hint_messages and topology.get_zone_and_cpu(old) != topology.get_zone_and_cpu(new):
+            return tuple(self._hint_messages)
+        return ()
 
     def _queue_keys_for_slice_change(
         self, old: EndpointSlice | None, new: EndpointSlice | None
@@ -128,6 +137,7 @@ class EndpointSliceController:
         service = self._services.get_by_key(key)
         if service is None:
             self._states.pop(key, None)
+            self._hint_messages.pop(key, None)
             self._pacing.forget(key)
             self._trigger_times.forget(key)
             return Result()
@@ -159,11 +169,14 @@ class EndpointSliceController:
         families = get_service_ip_families(service)
         meter, added, removed = self._meter, 0, 0
         calls = [partial(self._delete_slice, each) for each in existing if each.address_type not in families]
+        is_auto = topology.is_topology_mode_auto(service)
         for family in families:
             desired: dict[Ports, list[Endpoint]] = {}
             for made in state.made.values():
                 of_ports = desired.setdefault(made.ports, [])
                 of_ports.extend(endpoint for kind, endpoint in made.endpoints if kind == family)
+            if is_auto:
+                desired = self._add_zone_hints(key, service, family, desired)
             todo = plan_slices(
                 service, family, desired, [each for each in existing if each.address_type == family]
             )
@@ -175,17 +188,39 @@ class EndpointSliceController:
             calls += [partial(self._delete_slice, each) for each in todo.delete]
             added += todo.added
             removed += todo.removed
+        for family, message in () if is_auto else self._hint_messages.pop(key, {}).items():
+            if message == topology.HINTS_ENABLED:
+                self._record_hint_event(service, family, topology.HINTS_DISABLED)
         meter.observe("endpoints_added_per_sync", added)
         meter.observe("endpoints_removed_per_sync", removed)
         meter.observe(
             "endpointslices_changed_per_sync",
             len(calls),
-            "Disabled",
-            service.spec.traffic_distribution or "",
+            "Auto" if is_auto else "Disabled",
+            "" if is_auto else service.spec.traffic_distribution or "",
         )
         await self._run_slice_writes_concurrently(service, calls)
         self._trigger_times.mark_trigger_time_written(key)
         return Result(MISSING_NODE_RETRY_SECONDS if lacks_node else None)
+
+    def _add_zone_hints(
+        self, key: str, service: Service, family: str, desired: dict[Ports, list[Endpoint]]
+    ) -> dict[Ports, list[Endpoint]]:
+        endpoints, message = topology.assign_zone_hints(
+            list(chain(*desired.values())), topology.compute_zone_shares(self._nodes.list())
+        )
+        recorded = self._hint_messages.setdefault(key, {})
+        if recorded.get(family) != message:
+            recorded[family] = message
+            self._record_hint_event(service, family, message)
+        rest = iter(endpoints)
+        return {ports: list(islice(rest, len(group))) for ports, group in desired.items()}
+
+    def _record_hint_event(self, service: Service, family: str, message: str) -> None:
+        kind, state = (NORMAL, "Enabled") if message == topology.HINTS_ENABLED else (WARNING, "Disabled")
+        self._environment.recorder.event(
+            service, kind, f"TopologyAwareHints{state}", f"{message}, addressType: {family}"
+        )
 
     def _refresh_pod_endpoints(self, service: Service, pods: Sequence[Pod], state: _ServiceState) -> bool:
         """Updates the per-pod endpoint cache ``state.made``. Endpoints are rebuilt only for new and changed
