@@ -131,10 +131,13 @@ class _CompiledRuleNode:
     @cached_property
     def element_rules(self) -> _CompiledRuleNode | None:
         """The rules for all elements of a list, or all values of a map."""
-        part = self.schema.items or self.schema.additional_properties
+        # A schema of the type object may have ``items``, which have no effect there.
+        items = None if self.schema.type == "object" else self.schema.items
+        part = items or self.schema.additional_properties
         if not isinstance(part, JSONSchemaProps) or not has_rules(part):
             return None
-        return _CompiledRuleNode(part, self.declared.parameters[-1] if self.declared else cel_self_type(part))
+        parameters = self.declared.parameters if self.declared else ()
+        return _CompiledRuleNode(part, parameters[-1] if parameters else cel_self_type(part))
 
     def validate(self, place: _ValueWithOldValue, budget: _RuleCostBudget) -> None:
         if place.new is None:
