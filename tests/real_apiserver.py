@@ -80,12 +80,18 @@ class RealAPIServer(Server):
             return False
 
 
-@contextmanager
-def real_apiserver(directory: Path, *flags: str, store: Server | None = None) -> Iterator[RealAPIServer]:
-    """A server that is ready. If the program is missing, the test is skipped, or fails where all programs are required."""
+def find_apiserver() -> str:
+    """If the program is missing, the test is skipped, or fails where all programs are required."""
     program = os.environ.get("KUBE_TEST_APISERVER") or shutil.which("kube-apiserver") or ""
     if not program:
         missing("kube-apiserver", "not installed, and KUBE_TEST_APISERVER names none")
+    return program
+
+
+@contextmanager
+def real_apiserver(directory: Path, *flags: str, store: Server | None = None) -> Iterator[RealAPIServer]:
+    """A server that is ready."""
+    program = find_apiserver()
     with ExitStack() as parts:
         store = store or etcd(DISTRO, directory)
         server = RealAPIServer(program, directory, store, *flags)

@@ -274,6 +274,7 @@ class ApiServerInstance:
             max_events=options.max_events,
             encryption=encryption,
             metrics=self.metrics,
+            features=options.features,
         )
 
     def _create_admission_chain(self) -> AdmissionChain:

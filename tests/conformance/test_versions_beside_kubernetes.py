@@ -1,6 +1,7 @@
 """A real kube-apiserver and a cluster of the same version get the same requests, for every kind that they serve."""
 
 import re
+import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -9,9 +10,10 @@ from typing import Any
 import pytest
 import yaml
 
+from kube.api.releases.features import FEATURE_SPECS
 from kube.testing.thread import cluster_in_thread
-from tests.conformance.rest import SECONDS, Rest
-from tests.real_apiserver import real_apiserver
+from tests.conformance.rest import MERGE_PATCH, SECONDS, STRATEGIC_PATCH, TABLE, Rest
+from tests.real_apiserver import find_apiserver, real_apiserver
 
 pytestmark = pytest.mark.long
 
@@ -34,7 +36,7 @@ BODIES = {
     "Deployment": [_WORKLOAD],
     "DeviceClass": ["spec: {extendedResourceName: example.com/a}"],
     "Endpoints": ["subsets: [{addresses: [{ip: 010.0.0.1}], ports: [{port: 80}]}]"],
-    "EndpointSlice": ["addressType: IPv4\nendpoints: [{addresses: [10.0.0.1], hints: {forNodes: [{name: a}]}}]"],
+    "EndpointSlice": ["addressType: IPv4", "addressType: IPv4\nendpoints: [{addresses: [10.0.0.1], hints: {forNodes: [{name: a}]}}]"],
     "HorizontalPodAutoscaler": [f"spec: {{{_TARGET}, maxReplicas: 2}}", f"spec: {{{_TARGET}, minReplicas: 0, maxReplicas: -1}}"],
     "Ingress": ["spec: {defaultBackend: {service: {name: 1a, port: {number: 80}}}}"],
     "Job": [_JOB],
@@ -48,6 +50,8 @@ BODIES = {
         f"spec: {{{_POD}, hostnameOverride: a, schedulingGroup: {{podGroupName: a}}, resourceClaims: [{{name: a, resourceClaimName: a}}]}}",
         f"spec: {{{_POD}, tolerations: [{{key: a, operator: Gt, value: '1'}}], securityContext: {{seLinuxChangePolicy: MountOption}}}}",
         f"spec: {{{_POD}, hostUsers: false, hostNetwork: true}}",
+        "spec: {hostUsers: false, containers: [{name: a, image: a, volumeDevices: [{name: v, devicePath: /v}]}], volumes: [{name: v, persistentVolumeClaim: {claimName: v}}]}",
+        f"spec: {{{_POD}, topologySpreadConstraints: [{{maxSkew: 1, topologyKey: a, whenUnsatisfiable: DoNotSchedule, labelSelector: {{matchLabels: {{a: b}}}}, matchLabelKeys: [a]}}]}}",
         "spec: {containers: [{name: a, image: a, restartPolicy: Never}], initContainers: [{name: b, image: a, restartPolicy: Never}]}",
         "spec: {containers: [{name: a, image: a, volumeMounts: [{name: v, mountPath: /v}], lifecycle: {stopSignal: SIGINT}}], volumes: [{name: v, image: {reference: a}}]}",
         "spec: {containers: [{name: a, image: a, env: [{name: a, valueFrom: {fileKeyRef: {volumeName: v, path: a, key: a}}}]}]}",
@@ -68,6 +72,8 @@ BODIES = {
     "ValidatingWebhookConfiguration": [_HOOK],
 }  # fmt: skip
 """Objects beside the empty ones that all kinds get. Most use something that a release has changed."""
+_GO_TEMPLATE = re.compile(r'(\{"Spec":|core\.PodTemplateSpec\{).*\}')
+"""A pod template in an error. versions.md lists the difference: here it has the fields of the latest version."""
 METADATA = [{"name": "a"}, {"name": "1a", "labels": {"-": "a"}, "ownerReferences": [{"apiVersion": "v1"}]}]
 SCHEMA = """
 type: object
@@ -125,14 +131,17 @@ def _comparable(tree: Any) -> Any:
     return repr(tree) if isinstance(tree, float) else tree
 
 
-def _outcome(server: Rest, path: str, body: Any) -> Any:
-    reply = server("POST", path, body, dryRun="All")
+def _outcome(server: Rest, path: str, body: Any, method: str = "POST", **more: Any) -> Any:
+    reply = server(method, path, body, dryRun="All", **more)
     found = reply.json
     if found.get("kind") == "CSINode":  # 1.37 has added a status, which is always encoded here
         found.pop("status", None)
     if reply.status == 422:  # the order of errors can depend on that of Go's maps
         found = sorted(
-            {(each.get("field"), each.get("reason"), each["message"]) for each in found["details"]["causes"]}
+            {
+                (each.get("field"), each.get("reason"), _GO_TEMPLATE.sub("", each["message"]))
+                for each in found["details"]["causes"]
+            }
         )
     return reply.status, _comparable(found), sorted(reply.headers.get_all("Warning", []))
 
@@ -181,6 +190,93 @@ def test_every_kind_has_the_same_defaults_errors_and_warnings(servers: Servers) 
                 if ours != theirs:
                     different.append(f"{path} {body}\n  ours:   {ours}\n  theirs: {theirs}")
     assert not different, "\n".join(different)
+
+
+def test_stored_objects_answer_updates_and_patches_alike(servers: Servers) -> None:
+    different = []
+    for root, resources in _resources(servers[1]).items():
+        names = {each["name"] for each in resources}
+        for each in resources:
+            if "/" in each["name"] or each["kind"] not in BODIES or "Webhook" in each["kind"]:
+                continue
+            path = f"{root}{'/namespaces/default' * each['namespaced']}/{each['name']}"
+            name = f"stored-{root.rpartition('/')[2]}"
+            body = {"metadata": {"name": name}, **yaml.safe_load(BODIES[each["kind"]][0])}
+            if {server("POST", path, body).status for server in servers} != {201}:
+                continue  # the previous test compares the errors
+            writes = [("", "PUT", body), ("", "PATCH", {"metadata": {"labels": {"c": "d"}}})]
+            if f"{each['name']}/status" in names:
+                writes.append(("/status", "PATCH", {"metadata": {"labels": {"c": "d"}}, "status": {}}))
+            if f"{each['name']}/scale" in names:
+                writes.append(("/scale", "PATCH", {"spec": {"replicas": 2}}))
+            for subresource, method, sent in writes:
+                more = {"content_type": MERGE_PATCH} if method == "PATCH" else {}
+                url = f"{path}/{name}{subresource}"
+                ours, theirs = (_outcome(server, url, sent, method, **more) for server in servers)
+                if ours != theirs:
+                    different.append(f"{method} {url}\n  ours:   {ours}\n  theirs: {theirs}")
+    assert not different, "\n".join(different)
+
+
+@pytest.mark.parametrize(
+    ("subresource", "patch"),
+    [
+        ("status", "status: {nominatedNodeName: m}"),
+        ("resize", "spec: {containers: [{name: a, resources: {limits: {memory: 1500Mi}}}]}"),
+        ("resize", "spec: {containers: [{name: b, resources: {limits: {memory: 1Gi}}}]}"),
+        ("resize", "spec: {containers: [{name: a, resources: {limits: {memory: 3Gi}}}]}"),
+    ],
+)
+def test_a_bound_pod_takes_the_same_writes(servers: Servers, subresource: str, patch: str) -> None:
+    resources = {"requests": {"memory": "1Gi"}, "limits": {"memory": "2Gi"}}
+    containers = [{"name": "a", "image": "a", "resources": resources}, {"name": "b", "image": "a"}]
+    pods = "/api/v1/namespaces/default/pods"
+    for server in servers:
+        server(
+            "POST", pods, {"metadata": {"name": "bound"}, "spec": {"nodeName": "n", "containers": containers}}
+        )
+    ours, theirs = (
+        _outcome(
+            server,
+            f"{pods}/bound/{subresource}",
+            yaml.safe_load(patch),
+            "PATCH",
+            content_type=STRATEGIC_PATCH,
+        )
+        for server in servers
+    )
+    assert theirs[0] in (200, 422)
+    assert ours == theirs
+
+
+def test_tables_have_the_same_columns(servers: Servers) -> None:
+    different = []
+    paths = [
+        f"{root}/{each['name']}"
+        for root, resources in _resources(servers[1]).items()
+        for each in resources
+        if "/" not in each["name"] and "list" in each["verbs"]
+    ]
+    for path in paths:
+        ours, theirs = (
+            [
+                (each["name"], each["type"], each["priority"])
+                for each in server.get(path, accept=TABLE)["columnDefinitions"]
+            ]
+            for server in servers
+        )
+        if ours != theirs:
+            different.append(f"{path}\n  ours:   {ours}\n  theirs: {theirs}")
+    assert not different, "\n".join(different)
+
+
+def test_every_gate_in_the_servers_help_has_the_same_default(servers: Servers) -> None:
+    version = f"1.{servers[1].get('/version')['minor']}"
+    text = subprocess.run([find_apiserver(), "--help"], capture_output=True, text=True, check=True).stdout
+    theirs = dict(re.findall(r"kube:(?!AllAlpha|AllBeta)(\w+)=true\|false \(\w+ - default=(\w+)", text))
+    states = {name: spec.state_in_version(version) for name, spec in FEATURE_SPECS.items()}
+    assert len(theirs) > 100
+    assert {name: {"on": "true", "off": "false"}.get(states.get(name, "")) for name in theirs} == theirs
 
 
 def test_custom_resources_have_the_same_errors(servers: Servers) -> None:

@@ -38,6 +38,7 @@ _ERROR_REWORDINGS: Final = (
     ("1.34", r"null(: either `defaultBackend`)", r"[]networking.IngressRule(nil)\1"),
     ("1.34", r"^(spec\.versions: Invalid value: )null", r"\1[]apiextensions.CustomResourceDefinitionVersion(nil)"),
     ("1.34", r"^(status\.storedVersions: Invalid value: )null", r"\1[]string(nil)"),
+    ("1.34", r"(resourceVersion: Invalid value: )0(: must be specified)", r"\g<1>0x0\2"),
     ("1.34", r"must be a valid CEL identifier", "name is not a valid CEL identifier"),
     ("1.34", r"(openAPIV3Schema: Required value)$", r"\1: schemas are required"),
     ("1.34", r"must be 'Exempt' if and only if `name` is", "type must be 'Exempt' if and only if name is"),

@@ -123,6 +123,8 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
         for i, (after, before) in enumerate(zip(afters, befores, strict=True)):
             at = field.child(name).index(i).child("resources")
             _forbid_resource_removal(after.resources, before.resources, "resource", at)
+            if "1.34" not in field.features:
+                _forbid_lower_memory_limit(after, before, at.child("limits").key("memory"))
     for rest, before in zip(masked.containers, old.containers, strict=True):
         if not semantic_equal(rest, before):
             field.forbidden(_ONLY_CPU_MEMORY_MESSAGE)
@@ -137,6 +139,17 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
             for policy in after.resize_policy:
                 if policy.restart_policy == "RestartContainer":
                     at.forbidden(_INIT_RESTART_POLICY_MESSAGE)
+
+
+def _forbid_lower_memory_limit(new: v1.Container, old: v1.Container, field: Field) -> None:
+    policies = {each.resource_name: each.restart_policy for each in new.resize_policy}
+    after, before = new.resources.limits.get("memory"), old.resources.limits.get("memory")
+    if after is None or policies.get("memory") == "RestartContainer":
+        return
+    if before is None:
+        field.forbidden("memory limits cannot be added unless resizePolicy is RestartContainer")
+    elif parse_quantity(after) < parse_quantity(before):
+        field.forbidden("memory limits cannot be decreased unless resizePolicy is RestartContainer")
 
 
 def _validate_volumes(new: Sequence[v1.Volume], old: Sequence[v1.Volume], field: Field) -> None:

@@ -118,6 +118,19 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
         for name, given in shared.items():
             if given and not (name == "hostNetwork" and "UserNamespacesHostNetworkSupport" in field.features):
                 field.child(name).forbidden("when `hostUsers` is false")
+        if "1.34" in field.features:
+            _forbid_volume_devices(spec, field)
+
+
+def _forbid_volume_devices(spec: v1.PodSpec, field: Field) -> None:
+    for name, containers in (
+        ("initContainers", spec.init_containers),
+        ("containers", spec.containers),
+        ("ephemeralContainers", spec.ephemeral_containers),
+    ):
+        for i, container in enumerate(containers):
+            if container.volume_devices:
+                field.child(name).index(i).child("volumeDevices").forbidden("when `hostUsers` is false")
 
 
 def _validate_names_and_deadline(spec: v1.PodSpec, field: Field) -> None:

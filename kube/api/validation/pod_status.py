@@ -33,7 +33,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     if nominated and nominated != before.nominated_node_name:
         at = field.child("status", "nominatedNodeName")
         at.check(nominated, names.name_is_dns_subdomain)
-        if old.spec.node_name:
+        if old.spec.node_name and "ClearingNominatedNodeNameAfterBinding" in field.features:
             at.forbidden("may not be set on pods that are already bound to a node")
     if status.observed_generation < 0:
         field.child("status", "observedGeneration").report_invalid(status.observed_generation, _NEGATIVE)

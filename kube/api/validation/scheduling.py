@@ -115,8 +115,21 @@ def validate_topology_spread_constraints(
         at.check_enum_attributes(
             constraint, node_affinity_policy=_NODE_POLICIES, node_taints_policy=_NODE_POLICIES
         )
-        _validate_label_keys(constraint.label_selector, constraint.match_label_keys, (), at)
+        if "MatchLabelKeysInPodTopologySpreadSelectorMerge" in field.features:
+            _validate_label_keys(constraint.label_selector, constraint.match_label_keys, (), at)
+        else:
+            _validate_unmerged_label_keys(constraint, at.child("matchLabelKeys"))
         selectors.validate_label_selector(constraint.label_selector, at.child("labelSelector"))
+
+
+def _validate_unmerged_label_keys(constraint: v1.TopologySpreadConstraint, field: Field) -> None:
+    """The server has not added the keys to the selector, so any use of them there is an error."""
+    keys, selector = constraint.match_label_keys, constraint.label_selector
+    _validate_keys(keys, selector, field)
+    used = {*selector.match_labels, *(each.key for each in selector.match_expressions)} if selector else ()
+    for at, key in field.iter_items(keys):
+        if key in used:
+            at.report_invalid(key, "exists in both matchLabelKeys and labelSelector")
 
 
 def _validate_min_domains(constraint: v1.TopologySpreadConstraint, field: Field) -> None:

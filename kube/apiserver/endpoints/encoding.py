@@ -22,7 +22,13 @@ from kube.apiserver.endpoints.negotiation import (
     ResponseRepresentation,
     wrong_partial_metadata_kind_error,
 )
-from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
+from kube.apiserver.endpoints.tables import (
+    META_GROUP,
+    TableBuilder,
+    partial_metadata,
+    printer_for_list,
+    printer_for_release,
+)
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
@@ -169,7 +175,11 @@ def _encode_object(
         return result.encoded + b"\n"
     obj = result.object
     if form.transform == "Table":
-        printer = resource.printer if obj.kind == resource.kind else printer_for(*_group_kind(obj))
+        printer = (
+            printer_for_release(resource, form.release)
+            if obj.kind == resource.kind
+            else printer_for(*_group_kind(obj))
+        )
         maker = TableBuilder(printer, include, form.version)
         return encode_document(encode(maker.build_for_object(obj, None, now)), form)
     if form.transform == "PartialObjectMetadata":
@@ -208,7 +218,9 @@ def _encode_list(
     )
     entries = result.entries
     if form.transform == "Table" and not entries:
-        table = TableBuilder(resource.printer, include, form.version).build_for_empty_list(metadata)
+        table = TableBuilder(
+            printer_for_release(resource, form.release), include, form.version
+        ).build_for_empty_list(metadata)
         return encode_document(encode(table), form)
     head, item = _prepare_list_encoding(resource, form, include, now, metadata, entries=entries)
     if form.media == "protobuf":
@@ -245,7 +257,9 @@ def _prepare_list_encoding(
     """Returns the list's JSON without any items (ending in `[]}`), and a function that encodes one item."""
     match form.transform:
         case "Table":
-            maker = TableBuilder(printer_for_list(resource.printer, entries), include, form.version)
+            maker = TableBuilder(
+                printer_for_list(printer_for_release(resource, form.release), entries), include, form.version
+            )
             return encode(maker.build_header(metadata)), lambda entry: encode(
                 maker.build_row_for_stored_object(entry, now)
             )

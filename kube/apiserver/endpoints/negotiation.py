@@ -54,6 +54,8 @@ class ResponseRepresentation(Struct, frozen=True):
     transform: str = ""
     version: str = "v1"
     pretty: bool = False
+    release: str = ""
+    """The Kubernetes version whose columns a Table has. It is empty for the latest."""
 
     @property
     def content_type(self) -> str:

@@ -179,7 +179,7 @@ class ResourceRequestHandler:
 
             validate_websocket_handshake(request)
         protobuf = not websocket and _supports_protobuf(route.resource)
-        form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
+        form = self._with_release(negotiate(request.header("Accept"), streaming=True, protobuf=protobuf))
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
         # Validate the resourceVersion before the stream starts, while an error can still be an HTTP status.
@@ -254,7 +254,12 @@ class ResourceRequestHandler:
         form = negotiate(
             request.header("Accept"), transforms=tables, protobuf=_supports_protobuf(route.resource)
         )
+        if form.transform == "Table":
+            form = self._with_release(form)
         return apply_pretty_option(form, request.query, request.header("User-Agent"))
+
+    def _with_release(self, form: ResponseRepresentation) -> ResponseRepresentation:
+        return form if self._features is LATEST else replace(form, release=self._features.version)
 
 
 def _build_backend_request(

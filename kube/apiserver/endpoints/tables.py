@@ -12,6 +12,8 @@ from msgspec.structs import replace
 
 from kube.api.conversion.convert import convert_api_version
 from kube.api.printers.columns import DEFAULT, TablePrinter
+from kube.api.printers.registry import find_earlier_printer
+from kube.api.resources import Resource
 from kube.api.types import autoscaling_v1, autoscaling_v2, core_v1, events_v1
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
@@ -87,6 +89,11 @@ class TableBuilder:
         """Returns a single-row Table with the object's resourceVersion."""
         head = self.build_header(ListMeta(resource_version=obj.metadata.resource_version), columns=columns)
         return replace(head, rows=(self.build_row(obj, encoded, now),))
+
+
+def printer_for_release(resource: Resource, release: str) -> TablePrinter:
+    earlier = find_earlier_printer(resource.group, resource.kind, release) if release else None
+    return earlier or resource.printer
 
 
 def printer_for_list(printer: TablePrinter, entries: Iterable[StoredObjectVersion]) -> TablePrinter:

@@ -21,7 +21,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints.encoding import cached_protobuf_message
 from kube.apiserver.endpoints.negotiation import ResponseRepresentation
-from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata
+from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_release
 from kube.apiserver.http.compression import GzipEnvelope, compress_as_gzip_member, deflate_and_flush
 from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
@@ -138,7 +138,7 @@ class WatchFrameEncoder:
         self._line = _protobuf_event_frame if form.media == "protobuf" else _json_event_frame
         self._make: Callable[[StoredEvent], bytes]
         if form.transform == "Table":
-            self._tables = TableBuilder(resource.printer, include, form.version)
+            self._tables = TableBuilder(printer_for_release(resource, form.release), include, form.version)
             self._first = True
             kind, self._make = f"table {form.version} {include}", self._encode_table_frame
         elif form.transform:

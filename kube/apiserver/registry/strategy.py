@@ -180,8 +180,13 @@ class Strategy:
         """Returns the validation errors that should reject the update."""
         is_deleted = old.metadata.deletion_timestamp is not None
         # Custom resources need no filtering here, because they have validation ratcheting.
-        if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
+        if not faults or self.resource.is_custom:
             return faults
+        if not (is_deleted or ctx.subresource == "status"):
+            if not any(map(_is_ratcheted, faults)):
+                return faults
+            known = self.validate_update(ctx, old, old)
+            return [each for each in faults if not (_is_ratcheted(each) and each in known)]
         # Controllers copy an invalid generation, such as -1, to observedGeneration. Allow that.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
@@ -277,3 +282,11 @@ class StatusStrategy(Strategy):
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
         await self.parent.after_delete(ctx, obj)
+
+
+def _is_ratcheted(error: FieldError) -> bool:
+    """Returns whether an update may keep this error, because another release has accepted such objects."""
+    if error.field.endswith(".volumeDevices"):
+        return error.detail == "when `hostUsers` is false"
+    is_spread_constraint = ".topologySpreadConstraints[" in error.field
+    return is_spread_constraint and error.detail == "exists in both matchLabelKeys and labelSelector"

@@ -5,6 +5,8 @@ from typing import Any, Final
 from msgspec import Raw
 from msgspec.structs import replace
 
+from kube.api.releases import gated_fields
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.errors import ApiError
@@ -29,8 +31,9 @@ class Codec:
     storage formats.
     """
 
-    def __init__(self, objects: ObjectHandler) -> None:
+    def __init__(self, objects: ObjectHandler, features: EnabledFeatureGates = LATEST) -> None:
         self._objects = objects
+        self._features = features
         self._buffer = bytearray()
 
     def encode(self, obj: Any) -> bytes:
@@ -66,4 +69,8 @@ class Codec:
             obj = objects.default(read)
         except ApiError as error:  # applying the CRD's new defaults made the object too large
             raise DecodeError(str(error)) from None
+        if obj is not read and self._features is not LATEST:
+            # A field whose feature gate is off gets no default.
+            obj = gated_fields.disabled_field_matcher(obj.__class__, self._features).drop_from(obj, read)
+            obj = read if obj == read else obj
         return obj, is_own and obj is read

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.apiserver.storage.cache_metrics import add_cache_metrics
 from kube.apiserver.storage.cacher import Cacher
@@ -39,10 +40,12 @@ class StorageFactory:
         max_events: int = MAX_OBJECTS_WITH_TTL,
         encryption: "Callable[[str, str], EncryptionTransformer] | None" = None,
         metrics: Metrics | None = None,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         metrics = metrics or Metrics()
         self._store = store
         self._clock = clock
+        self._features = features
         self._leases = LeaseManager(store, clock, max_expiring=max_events)
         self._encryption = encryption
         self._metrics = StoreMetrics(metrics, clock)
@@ -65,7 +68,8 @@ class StorageFactory:
             if self._encryption is not None:
                 transformer = self._encryption(resource.storage_group, resource.plural)
             store = self._metrics.instrument_store(self._store, resource.storage_group, resource.plural)
-            storage = partial(Etcd3Storage, store, prefix, Codec(resource.objects), self._leases, transformer)
+            codec = Codec(resource.objects, LATEST if resource.is_custom else self._features)
+            storage = partial(Etcd3Storage, store, prefix, codec, self._leases, transformer)
             cacher = Cacher(prefix, storage, resource.objects, fields, clock=self._clock, tasks=self._tasks)
             self._cachers[prefix] = cacher
             self._named[resource.storage_group, resource.plural] = cacher

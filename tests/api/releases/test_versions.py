@@ -1,5 +1,6 @@
 """Clusters of older Kubernetes versions, and feature gates."""
 
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -12,8 +13,10 @@ from kube.api import schema
 from kube.api.releases.features import FEATURE_SPECS, resolve_features
 from kube.api.resources.table import list_runtime_config_keys
 from kube.api.types.core_v1 import Lifecycle
+from kube.apimachinery.errors import ignoring_errors, is_already_exists, is_not_found
 from kube.apiserver.admission.plugins.names import PLUGINS
 from kube.base.version import KUBERNETES_VERSIONS
+from tests.apiserver.every_resource import TABLE_OF_ROWS
 
 BARE: dict[str, Any] = {
     "nodes": 0,
@@ -113,6 +116,51 @@ async def test_a_snapshot_remembers_its_version_and_its_objects_stay_usable() ->
         await copy.client.patch("pod", "a", {"metadata": {"labels": {"a": "b"}}})
     with pytest.raises(ConfigurationError, match=r"from Kubernetes 1\.34, and can't be opened with 1\.33"):
         await Cluster(snapshot=snapshot, kubernetes_version="1.33").start()
+
+
+async def test_an_object_stays_updatable_if_a_later_version_would_reject_it() -> None:
+    container = CONTAINER | {"volumeDevices": [{"name": "v", "devicePath": "/v"}]}
+    volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "v"}}]
+    tree = pod(hostUsers=False, containers=[container], volumes=volumes)
+    async with Cluster(kubernetes_version="1.33", **BARE) as cluster:
+        await cluster.client.create(tree)
+        snapshot = await cluster.snapshot()
+    async with Cluster(snapshot=snapshot, kubernetes_version="1.37", **BARE) as copy:
+        await copy.client.patch("pod", "a", {"metadata": {"labels": {"a": "b"}}})
+        with pytest.raises(ApiError, match="volumeDevices: Forbidden: when `hostUsers` is false"):
+            await copy.client.create(tree | {"metadata": {"name": "b"}})
+
+
+async def create_one_of_each_kind(client: kube.Client) -> list[Any]:
+    made = []
+    for gvr, row in TABLE_OF_ROWS.items():
+        if (resource := client.resources.get(*gvr)) is None:
+            continue
+        tree = json.loads(json.dumps(row.tree).replace("of the test", "default"))
+        tree |= {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {"name": row.name}}
+        # Older versions lack some kinds, and some kinds have two versions that share their objects.
+        with ignoring_errors(is_not_found, is_already_exists):
+            made.append(await client.create(tree))
+    return made
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", KUBERNETES_VERSIONS)
+async def test_a_rewrite_a_restart_and_a_restore_change_no_object(version: str, tmp_path: Path) -> None:
+    async def read_and_rewrite(client: kube.Client) -> list[Any]:
+        found = [await client.get(each) for each in made]
+        assert [await client.update(each) for each in found] == found
+        return found
+
+    async with Cluster(kubernetes_version=version, data_dir=tmp_path, **BARE) as cluster:
+        made = await create_one_of_each_kind(cluster.client)
+        assert len(made) > 45
+        await cluster.settled()
+        stored = await read_and_rewrite(cluster.client)
+        snapshot = await cluster.snapshot()
+    for source in ({"data_dir": tmp_path}, {"snapshot": snapshot}):
+        async with Cluster(**source, **BARE) as cluster:
+            assert await read_and_rewrite(cluster.client) == stored
 
 
 @pytest.mark.long
