@@ -123,11 +123,12 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
 
 
 def _forbid_volume_devices(spec: v1.PodSpec, field: Field) -> None:
-    for name, containers in (
-        ("initContainers", spec.init_containers),
-        ("containers", spec.containers),
-        ("ephemeralContainers", spec.ephemeral_containers),
-    ):
+    groups: dict[str, Sequence[v1.Container | v1.EphemeralContainer]] = {
+        "initContainers": spec.init_containers,
+        "containers": spec.containers,
+        "ephemeralContainers": spec.ephemeral_containers,
+    }
+    for name, containers in groups.items():
         for i, container in enumerate(containers):
             if container.volume_devices:
                 field.child(name).index(i).child("volumeDevices").forbidden("when `hostUsers` is false")

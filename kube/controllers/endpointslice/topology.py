@@ -62,7 +62,7 @@ def assign_zone_hints(
         message = "One or more endpoints do not have a zone specified"
     else:
         message = HINTS_ENABLED
-    hints = {}
+    hints = dict[int, EndpointHints]()
     if message == HINTS_ENABLED:
         targets = {zone: max(share * len(ready), minimums[zone]) for zone, share in shares.items()}
         for zone, members in _distribute_endpoints(ready, targets).items():
