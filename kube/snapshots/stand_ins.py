@@ -84,6 +84,8 @@ def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
         *_build_placeholder_volumes(inventory),
         *wanted.values(),
     ):
+        if not obj.metadata.name:  # an invalid reference, and the store can't hold such an object
+            continue
         found = inventory.get(type(obj), obj.metadata.namespace, obj.metadata.name)
         if found is None:
             marked = with_metadata(obj, "annotations", {**obj.metadata.annotations, STAND_IN: "true"})
@@ -171,7 +173,7 @@ def _build_placeholder_volumes(
     claims = {namespaced_name(each): each for each in inventory.list_by_kind(PersistentVolumeClaim)}
     has_claims = bool(claims)
     for pod in sorted(inventory.list_by_kind(Pod), key=lambda pod: not pod.spec.node_name):
-        for name, _ in iter_pod_pvcs(pod):
+        for name in (name for name, _ in iter_pod_pvcs(pod) if name):
             key = f"{pod.metadata.namespace}/{name}"
             if key not in claims and pod.spec.node_name and (pod.status.phase == "Running" or not has_claims):
                 claims[key] = with_synthetic_uid_and_timestamp(

@@ -326,7 +326,7 @@ def advance(machine: Machine) -> str:
 def bench(machine: Machine) -> str:
     flags = "--runs=1 --requests=5 --connections=1 --before=1 --results=results"
     text = machine.run("bench", "apiserver/get", *flags.split(), f"--kubeconfig={machine.kubeconfig}")
-    files = list((machine.home / "results").iterdir())
+    files = [each for each in (machine.home / "results").rglob("*") if each.is_file()]
     assert {each.suffix for each in files} == {".json", ".html"}
     return text + "".join(each.read_text() for each in files)
 

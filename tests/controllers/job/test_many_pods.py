@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
+from kube import Cluster
 from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Container, PodSpec, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
 from kube.simulation import loop
-from kube.simulation.scenario.virtual_cluster import VirtualCluster
 
 PODS = 200
 
@@ -27,7 +27,7 @@ def test_pods_that_end_one_after_the_other_are_counted_together():
     )
 
     async def run():
-        async with VirtualCluster(nodes=3, clock=LoopClock(1_767_225_600.0)) as cluster:
+        async with Cluster(nodes=3, clock=LoopClock(1_767_225_600.0)) as cluster:
             await cluster.client.create(job)
             await asyncio.sleep(100)
             status = (await cluster.client.get(Job, "work", namespace="default")).status
