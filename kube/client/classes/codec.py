@@ -193,7 +193,10 @@ def _omit_absent_fields(value: Any) -> Any:
 
 @cache_by_class
 def _list_fields(cls: type[Struct]) -> list[tuple[str, str, bool | None]]:
-    """Returns each field's two names, and whether its default is None (True), empty (False) or neither (None)."""
+    """Returns each field's Python name, its JSON name and a flag for its default.
+
+    The flag is True if the default is None, False if it is an empty collection, and None in all other cases.
+    """
     defaults = ((each, get_default(each)) for each in msgspec.structs.fields(cls))
     return [(each.name, each.encode_name, it is None if is_empty(it) else None) for each, it in defaults]
 

@@ -79,7 +79,7 @@ class NodeState:
         """The client that registers the Node. Unlike the kubelet's client, it may set restricted labels."""
         self.declared = declared
         self.attacher = attacher
-        """If it is None, pods start without waiting for their volumes to be attached."""
+        """Without an attacher, pods start without waiting for their volumes to be attached."""
         self.first_range = first_range
         """The pod CIDR for the Node's first registration, or "". It is used only once, because another node
         may take the CIDR later.

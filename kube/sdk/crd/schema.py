@@ -62,7 +62,7 @@ _INT64_LIMITS: Final = (-(2**63), 2**63 - 1)
 
 
 def build_schema(info: inspect.Type, path: str, parents: tuple[type, ...] = ()) -> Schema:
-    """Returns the schema of a type. Raises TypeError, with the field's ``path``, if there is none."""
+    """Returns the schema of a type. Raises TypeError, naming ``path``, if a CRD can't express the type."""
     schema = _build_non_null_schema(info, path, parents)
     if is_nullable(info):
         schema["nullable"] = True
@@ -222,7 +222,7 @@ def _build_record(info: Any, path: str, parents: tuple[type, ...]) -> Schema:
 
 def _build_property(field: inspect.Field, text: str | None, path: str, parents: tuple[type, ...]) -> Schema:
     default = get_default(field)
-    # If the default is None, the server may prune a null: the absent field is read as None too.
+    # A field that defaults to None need not be nullable. The server drops the null, and the default restores it.
     schema = (_build_non_null_schema if default is None else build_schema)(field.type, path, parents)
     if text:
         schema["description"] = text
