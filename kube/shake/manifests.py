@@ -95,7 +95,12 @@ async def apply_setup_manifests(
     try:
         secrets, problems = installation.emulate_cert_manager(objects, _issue_certificate)
         deployed = (
-            installation.prepare_operator_deployment(objects, image, partial(_image_matches, image))
+            installation.prepare_operator_deployment(
+                objects,
+                image,
+                partial(_image_matches, image),
+                installation.OPERATOR_NODE * settings.has_real_nodes,
+            )
             if image
             else None
         )

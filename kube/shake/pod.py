@@ -8,9 +8,9 @@ import asyncio
 import shlex
 from collections.abc import Callable
 from pathlib import Path, PurePosixPath
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from kube.api.types.core_v1 import Container, Pod
+from kube.api.types.core_v1 import Container, Pod, Service
 from kube.apimachinery import serializer
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
@@ -23,6 +23,9 @@ from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.report import format_section
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import Command, ShakeSetupError
+
+if TYPE_CHECKING:
+    from kube.shake.real_nodes import NodeNetworkAccess
 
 _PROBE_SECONDS: Final = 0.05
 
@@ -51,17 +54,26 @@ class OperatorPod:
                 return
         await asyncio.Event().wait()
 
-    async def create_program(self, command: Command, folder: Path, seconds: float) -> SubprocessProgram:
+    async def create_program(
+        self, command: Command, folder: Path, seconds: float, network: "NodeNetworkAccess | None"
+    ) -> SubprocessProgram:
         """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
         try:
             async with asyncio.timeout(seconds):  # asyncio.wait_for can swallow Ctrl-C on Python 3.11
                 pod = await self._pod
-            await client.wait_for(
+            stored = await client.wait_for(
                 Pod, pod.name, _is_ready_after_restart, namespace=pod.namespace, timeout=seconds
             )
             container = serializer.decode(Container, serializer.encode(deployed.container))
-            return _OperatorPodProcess(command, folder, pod, container, seconds)
+            if network is not None:
+                services = await client.list(Service, namespace=pod.namespace)
+                ports = {port.target_port for each in services for port in each.spec.ports}
+                ports |= {port.container_port for each in stored.spec.containers for port in each.ports}
+                for port in (each for each in ports if isinstance(each, int)):
+                    # The program keeps the pod's port unless an argument names it.
+                    await network.publish(pod.port(port), (pod.port(port), port))
+            return _OperatorPodProcess(command, folder, pod, container, seconds, network=network)
         except (TimeoutError, RuntimeServiceError) as error:
             why = str(error) or f"the pod of {deployed.workload} does not run"
             raise ShakeSetupError(f"cannot start the operator: {why}") from None
@@ -75,7 +87,14 @@ def _is_ready_after_restart(pod: Pod) -> bool:
 
 class _OperatorPodProcess(SubprocessProgram):
     def __init__(
-        self, command: Command, folder: Path, pod: PodProgram, container: Container, seconds: float
+        self,
+        command: Command,
+        folder: Path,
+        pod: PodProgram,
+        container: Container,
+        seconds: float,
+        *,
+        network: "NodeNetworkAccess | None",
     ) -> None:
         assert pod.launch is not None
         self._launch = pod.launch
@@ -85,7 +104,9 @@ class _OperatorPodProcess(SubprocessProgram):
             folder,
             kubeconfig.load(pod.environment["KUBECONFIG"]),
             pod.environment,
+            prefix=network.build_command_prefix(folder, pod.namespace) if network else (),
         )
+        self._network, self._host_port = network, pod.port
         probe = container.readiness_probe
         self._probe = probe and resolve_probe(probe, container)
         self._seconds = seconds
@@ -119,6 +140,8 @@ class _OperatorPodProcess(SubprocessProgram):
             await asyncio.sleep(_PROBE_SECONDS)
 
     async def _dial(self, _host: str, port: int) -> Streams:
+        if self._network is not None:
+            return await self._network.dial((self._host_port(port), port))
         if (address := await self._launch.address(port)) is None:
             raise RuntimeServiceError(f"the operator is not listening on port {port}")
         return await asyncio.open_connection(*address)

@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 import traceback
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from pathlib import Path
@@ -79,7 +79,7 @@ class RestartableProgram(Protocol):
 
 class SubprocessProgram(RestartableProgram):
     """Runs a command as a subprocess. Its home directory, temporary files and output are kept under
-    ``folder``.
+    ``folder``. ``prefix`` is a command that executes the rest of its arguments.
     """
 
     def __init__(
@@ -88,9 +88,11 @@ class SubprocessProgram(RestartableProgram):
         folder: Path,
         config: kubeconfig.Kubeconfig,
         variables: Mapping[str, str] = EMPTY_MAP,
+        *,
+        prefix: Sequence[str] = (),
     ) -> None:
         shell = ("cmd", "/c") if sys.platform == "win32" else ("/bin/sh", "-c")
-        self._words = (*shell, command) if isinstance(command, str) else tuple(map(str, command))
+        self._words = (*prefix, *((*shell, command) if isinstance(command, str) else map(str, command)))
         self._environment = _build_environment(folder, config) | dict(variables)
         self._output = folder / "output"
         self._output.touch()

@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.apimachinery.durations import parse_positive_duration
+from kube.cluster.config import ClusterConfig
 from kube.sdk.client import Client
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.plan import validate_fault_pattern
@@ -51,7 +52,8 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
     ignore: Sequence[str]
     only: Sequence[str]
     runs: int
-    jobs: int
+    jobs: int | None
+    """The number of concurrent trials, or None to choose it from their resource usage."""
     budget: float | None
     quiet: float
     patience: float
@@ -84,13 +86,11 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
                 raise TypeError(f"the {name}'s function takes one argument, a Client")
         if self.image and callable(self.operator):
             raise TypeError("image requires the operator to be a command: pass a command, or leave out image")
-        if self.image and "programs" in self.cluster:
-            raise ValueError("the operator is the only program of a pod: leave out programs or image")
         for pattern in self.only:
             validate_fault_pattern(pattern)
         if self.runs < 2:
             raise ValueError("runs is 2 or more, because one run does not show what differs from run to run")
-        if self.jobs < 1:
+        if self.jobs is not None and self.jobs < 1:
             raise ValueError(f"jobs is 1 or more, not {self.jobs}")
         if self.timeout <= self.baseline_quiet_seconds:
             raise ValueError(
@@ -106,6 +106,11 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
     @property
     def uses_external_commands(self) -> bool:
         return not (callable(self.operator) and (self.test is None or callable(self.test)))
+
+    @property
+    def has_real_nodes(self) -> bool:
+        options = {name: self.cluster[name] for name in ("nodes", "runtime") if name in self.cluster}
+        return ClusterConfig(**options).runtimes() != {"simulated"}
 
     @property
     def baseline_quiet_seconds(self) -> float:
@@ -133,8 +138,8 @@ def _parse_share(given: float | str) -> float:
 
 
 def build_settings(**given: Any) -> ShakeSettings:
-    """Builds ``ShakeSettings`` from user input. Times may be numbers or durations, ``ignore`` and ``only``
-    may be a string instead of a list, and ``jobs=None`` selects the default.
+    """Builds ``ShakeSettings`` from user input. Times may be numbers or durations, and ``ignore`` and
+    ``only`` may be a string instead of a list.
     """
     for name in ("budget", "quiet", "patience", "timeout"):
         if given[name] is not None:
@@ -143,8 +148,4 @@ def build_settings(**given: Any) -> ShakeSettings:
         if isinstance(given[name], str):
             given[name] = [given[name]]
     given["min_coverage"] = _parse_share(given["min_coverage"])
-    if given["jobs"] is None:
-        # Run three trials per CPU, because a trial is idle about two thirds of the time. More than 8 would
-        # not help, because all clusters share one thread.
-        given["jobs"] = min(3 * (os.cpu_count() or 1), 8)
     return ShakeSettings(**given)

@@ -1,14 +1,17 @@
 """The steps of ``kube shake``: prepare a cluster, record baseline runs, inject faults, and evaluate the results."""
 
 import asyncio
-import re
+import io
+import os
+import pickle
+import sys
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 from math import inf
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -19,6 +22,7 @@ from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.backoff import describe_failing_reconciles
 from kube.shake.core.baseline import judge_baseline_run
+from kube.shake.core.capacity import count_unmeasured_jobs
 from kube.shake.core.connections import describe_unreachable_addresses
 from kube.shake.core.differences import Difference
 from kube.shake.core.judge import find_differences
@@ -40,22 +44,42 @@ from kube.shake.core.plan import (
     interleave_fault_kinds,
     plan_faults,
 )
+from kube.shake.core.progress import describe_missing_liveness_check
 from kube.shake.core.records import RecordedRun
-from kube.shake.core.report import OUT_OF_BUDGET, Finding, Outcome, ShakeResult, record_trial_outcome
-from kube.shake.core.scheduling import describe_unschedulable_pods
+from kube.shake.core.report import (
+    OUT_OF_BUDGET,
+    Finding,
+    Outcome,
+    ShakeResult,
+    record_trial_outcome,
+    sort_by_plan,
+)
+from kube.shake.core.scheduling import describe_unschedulable_pods, describe_waiting_containers
 from kube.shake.evaluation import TrialEvaluator
+from kube.shake.executor import Execution, TrialExecutor
 from kube.shake.samples import RevertibleSampleEdit, SampleTestGenerator, load_sample_resource_tests
-from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
-from kube.shake.trial import FaultInjectionTrial, list_cluster_ip_ranges, new_cluster, open_trial, run_cluster
+from kube.shake.settings import ShakeSettings, ShakeSetupError
+from kube.shake.trial import list_cluster_ip_ranges, new_setup_cluster, run_cluster
 
-_MAX_ATTEMPTS_ON_LEASE_LOSS: Final = 5
+if TYPE_CHECKING:
+    from kube.shake.workers import WorkerPool
+
+_DISPATCH_SECONDS: Final = 0.05
 _NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
-_LOST_LEASE_LOG_PATTERN: Final = re.compile(r"leader ?election lost")
-"""The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
 
 
 class _IncompleteBaselineError(Exception):
     """The extended baseline run observed late operator activity that the shorter baseline runs missed."""
+
+
+class _OptionPickler(pickle.Pickler):
+    """Refuses the functions and classes that are not part of Python or of this package."""
+
+    def reducer_override(self, obj: object) -> Any:
+        package = (getattr(obj, "__module__", None) or "builtins").partition(".")[0]
+        if package not in ("kube", "msgspec", *sys.stdlib_module_names):
+            raise pickle.PicklingError(package)
+        return NotImplemented
 
 
 class FaultTrialRunner:
@@ -78,7 +102,9 @@ class FaultTrialRunner:
         self._on_baseline_error = on_baseline_error
         self._is_test_generated = settings.test is None
         self._masks = VolatileFieldMasks(settings.ignore)
-        self._jobs = settings.jobs
+        self._workers: WorkerPool | None = None
+        self._is_serial = settings.jobs == 1
+        self._cluster_ranges: Sequence[str] = ()
         self._snapshot: object = None
         self._baseline_runs: list[RecordedRun] = []
         self._numbers = count(1)
@@ -89,29 +115,38 @@ class FaultTrialRunner:
         self._baseline_findings: dict[PlannedFault, Finding] = {}
 
     @property
+    def _jobs(self) -> int:
+        if self._is_serial:
+            return 1
+        measured = self._workers and self._workers.capacity.jobs
+        return self._settings.jobs or measured or count_unmeasured_jobs(os.cpu_count() or 1)
+
+    @property
+    def _executor(self) -> TrialExecutor:
+        # The manifests are in the snapshot, and they and the replay command may not be picklable.
+        settings = replace(self._settings, replay=str, setup=None, samples=bool(self._settings.samples))
+        return TrialExecutor(settings, self._snapshot, self._baseline_runs, self._masks, self._samples)
+
+    @property
     def expected_seconds(self) -> float:
         """The estimated duration of the planned trials, assuming each takes as long as the latest baseline run."""
         return self.result.planned * self._run_seconds / self._jobs
 
     async def plan_trials(self) -> Sequence[PlannedFault]:
         """Records the baseline runs and returns the faults that would be tried."""
-        await self._prepare_snapshot()
-        await self._record_remaining_baseline_runs()
-        return self._choose_faults()
+        async with self._prepare():
+            await self._record_remaining_baseline_runs()
+            return self._choose_faults()
 
     async def run(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
         deadline = begin + (self._settings.budget or inf)
         try:
-            await self._prepare_snapshot()
-            if self._jobs == 1 or not await self._run_trials_during_baseline(deadline):
-                await self._record_remaining_baseline_runs()
-                if self._jobs < self._settings.jobs:
-                    self.result.notes.append(
-                        "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
-                    )
-                await self._run_fault_trials(self._choose_faults(), deadline)
+            async with self._prepare():
+                if self._is_serial or not await self._run_trials_during_baseline(deadline):
+                    await self._record_remaining_baseline_runs()
+                    await self._run_fault_trials(self._choose_faults(), deadline)
             pace, quiet = slowest_operator_timing(self._baseline_runs), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
@@ -119,7 +154,11 @@ class FaultTrialRunner:
                 )
             self.result.notes += describe_unschedulable_pods(self._baseline_runs)
             self.result.notes += describe_failing_reconciles(self._baseline_runs)
-            self.result.notes += describe_unreachable_addresses(self._baseline_runs, self._masks)
+            self.result.notes += describe_missing_liveness_check(self._baseline_runs)
+            if self._settings.has_real_nodes:
+                self.result.notes += describe_waiting_containers(self._baseline_runs)
+            else:
+                self.result.notes += describe_unreachable_addresses(self._baseline_runs, self._masks)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
                 self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
@@ -160,14 +199,12 @@ class FaultTrialRunner:
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             # One long fault-free run checks whether the operator acts after the short runs have ended.
-            patient = tasks.start(
-                self._run_test_retrying_on_lost_lease(None, is_patient=True), name="patient run"
-            )
-            if await self._record_baseline_in_parallel():
+            patient = tasks.start(self._run_without_faults(is_patient=True), name="patient run")
+            if is_parallel := await self._record_baseline_in_parallel():
                 self._baseline_runs[:] = drop_runs_that_ended_too_early(
                     self._baseline_runs, self._settings.baseline_quiet_seconds
                 )
-            if not await self._record_baseline_in_parallel():
+            if not (is_parallel and await self._record_baseline_in_parallel()):
                 self._baseline_runs.clear()
                 return False
             try:
@@ -223,38 +260,52 @@ class FaultTrialRunner:
                 self._on_progress(self.result)
             is_learned.set()
 
-        async def evaluate_finished_trials() -> None:
-            while unjudged and is_learned.is_set():
-                (fault, first, seconds), begin = unjudged.popleft(), now()
-                verdict, why = await self._evaluator.evaluate(fault, first)
-                # "not run" means that the trial has turned out to be impossible.
-                if verdict == "not run":
-                    impossible.add(str(fault))
-                    if fault.action == "change":
-                        self.result.rejected.append(str(fault))
-                    self.result.planned -= 1
-                    self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
-                    continue
-                record_trial_outcome(
-                    self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1))
-                )
-                self._on_progress(self.result)
+        async def run_trial(fault: PlannedFault) -> None:
+            begin = now()
+            first = await (
+                self._run_spec_change_experiment(fault)
+                if fault.action == "change"
+                else self._run_trial(fault)
+            )
+            unjudged.append((fault, first, now() - begin))
 
-        async def run_worker() -> None:
-            while waiting and now() < deadline:
-                fault, begin = waiting.popleft(), now()
-                first = await (
-                    self._run_spec_change_experiment(fault)
-                    if fault.action == "change"
-                    else self._run_trial(fault)
-                )
-                unjudged.append((fault, first, now() - begin))
-                await evaluate_finished_trials()
-            await is_learned.wait()
-            await evaluate_finished_trials()
+        async def evaluate(
+            fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns, seconds: float
+        ) -> None:
+            begin = now()
+            verdict, why = await self._evaluator.evaluate(fault, first)
+            # "not run" means that the trial has turned out to be impossible.
+            if verdict == "not run":
+                impossible.add(str(fault))
+                if fault.action == "change":
+                    self.result.rejected.append(str(fault))
+                self.result.planned -= 1
+                self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
+                return
+            record_trial_outcome(
+                self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1))
+            )
+            self._on_progress(self.result)
+
+        async def dispatch() -> None:
+            """Starts work while fewer than ``_jobs`` tasks are running. That number changes with the measurements."""
+            errors, next_start = list[BaseException](), now()
+            async with TaskOwner("trials", on_error=lambda _, error: errors.append(error)) as tasks:
+                while not errors and (len(tasks) or unjudged or (waiting and now() < deadline)):
+                    has_room = len(tasks) < self._jobs
+                    if has_room and unjudged and is_learned.is_set():
+                        tasks.start(evaluate(*unjudged.popleft()), name="evaluation")
+                    elif has_room and waiting and next_start <= now() < deadline:
+                        tasks.start(run_trial(waiting.popleft()), name="trial")
+                        if self._workers is not None and self._settings.jobs is None:
+                            next_start = now() + self._workers.capacity.start_interval
+                    else:
+                        await asyncio.sleep(_DISPATCH_SECONDS)
+            if errors:
+                raise errors[0]
 
         try:
-            await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
+            await _run_concurrently([verify_baseline(), dispatch()])
             reason = OUT_OF_BUDGET
             if waiting and self.result.trials:
                 self.result.notes.append("The time budget ended before the last trials.")
@@ -269,9 +320,15 @@ class FaultTrialRunner:
             for name in map(str, faults):
                 if name not in decided:
                     record_trial_outcome(self.result, Outcome(name, "not run", reason))
+            sort_by_plan(self.result, [*map(str, faults)])
 
     async def replay_trial(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
         """Runs one trial and keeps its cluster and operator running until ``then`` returns."""
+        # The last run stays in this process and in the host's network, where the user can reach its cluster.
+        async with self._prepare():
+            await self._replay_trial(name, then)
+
+    async def _replay_trial(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
         fault, test = await self._find_fault_by_name(name), None
@@ -283,9 +340,9 @@ class FaultTrialRunner:
             is_back = bool(found) and found[0].key.step == "revert"
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
         elif fault.action == "hide":
-            async with self._open_trial(fault) as trial:
+            async with self._executor.open_trial(fault) as trial:
                 fault = replace(fault, is_brief=(await trial.run()).failure == "test-gives-up")
-        async with self._open_trial(fault, test, is_patient=fault.action == "baseline") as trial:
+        async with self._executor.open_trial(fault, test, is_patient=fault.action == "baseline") as trial:
             run = await trial.run()
             if fault.action == "change":
                 pass  # already evaluated above; this run only prepares the cluster for the ``then`` callback
@@ -296,8 +353,9 @@ class FaultTrialRunner:
                     if errors
                     else ("not confirmed", "it did not happen again")
                 )
-            else:
-                verdict = self._evaluator.evaluate_once(fault, run)
+            # The liveness probe would destroy the evidence of a finding.
+            elif (verdict := self._evaluator.evaluate_once(fault, run))[0] == "clean":
+                verdict = self._evaluator.evaluate_once(fault, await trial.probe_operator(run))
             record_trial_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
@@ -308,9 +366,9 @@ class FaultTrialRunner:
         action, _, target = name.partition(":")
         for each in BASELINE_ACTIONS:
             if each == action:
-                await self._prepare_snapshot()
                 return PlannedFault(each, target)
-        await self.plan_trials()
+        await self._record_remaining_baseline_runs()
+        self._choose_faults()  # raises if the operator has changed nothing
         self.result.findings.clear()  # a replay reports only its own trial
         names = GeneratedNameNormalizer(self._baseline_runs)
         faults = {
@@ -338,10 +396,40 @@ class FaultTrialRunner:
             record_baseline_run=self._record_baseline_run,
         )
 
+    @asynccontextmanager
+    async def _prepare(self) -> AsyncIterator[None]:
+        """Prepares the snapshot, and keeps the worker processes available inside the block."""
+        if not self._is_serial and not callable(self._settings.operator):
+            if obstacle := self._find_obstacle_to_workers():
+                self.result.notes.append(f"The trials share one process and its ports, because {obstacle}.")
+            elif sys.platform == "linux":
+                from kube.shake.workers import WorkerPool  # noqa: PLC0415  # lazy import: only for Linux
+
+                # Real nodes have their own network namespaces, in which the operator and the test run.
+                self._workers = WorkerPool(self.result.notes, is_isolated=not self._settings.has_real_nodes)
+        try:
+            if self._workers is not None:
+                await self._workers.start()
+            await self._prepare_snapshot()
+            yield
+        finally:
+            if self._workers is not None:
+                await self._workers.aclose()
+
+    def _find_obstacle_to_workers(self) -> str:
+        """A function may share state with its caller, so it must run in the caller's process."""
+        if callable(self._settings.test):
+            return "the test is a function"
+        try:
+            _OptionPickler(io.BytesIO()).dump(dict(self._settings.cluster))
+        except (pickle.PicklingError, TypeError):
+            return "the options of the cluster contain your own functions or classes"
+        return "" if sys.platform == "linux" else "only Linux has network namespaces"
+
     async def _prepare_snapshot(self) -> None:
         settings = self._settings
-        async with run_cluster(new_cluster(settings)) as cluster:
-            ranges = list_cluster_ip_ranges(cluster.config)
+        async with run_cluster(new_setup_cluster(settings)) as cluster:
+            ranges = self._cluster_ranges = list_cluster_ip_ranges(cluster.config)
             self._masks = VolatileFieldMasks(settings.ignore, ranges)
             self._evaluator = self._new_evaluator(ranges)
             if settings.uses_external_commands:
@@ -354,7 +442,7 @@ class FaultTrialRunner:
             )
             if settings.samples:
                 self._samples = await load_sample_resource_tests(cluster, settings, self.result.notes)
-            self._settings = replace(settings, test=settings.test or self._samples.run_lifecycle_test)
+            self._settings = settings
             self._snapshot = await cluster.snapshot()
 
     async def _record_remaining_baseline_runs(self) -> None:
@@ -372,21 +460,29 @@ class FaultTrialRunner:
         on this host.
         """
         try:
-            while self._jobs > 1 and (missing := self._settings.runs - len(self._baseline_runs)) > 0:
+            while not self._is_serial and (missing := self._settings.runs - len(self._baseline_runs)) > 0:
                 await _run_concurrently(
                     [self._record_baseline_run() for _ in range(min(missing, self._jobs))]
                 )
         except ShakeSetupError:
-            self._jobs = 1
-        return self._jobs > 1
+            if self._workers is not None and self._workers.is_isolated:
+                self._workers.stop_isolating("a run without faults failed in a network namespace")
+                # The namespace may also have caused what these runs logged.
+                self._baseline_findings.clear()
+                self.result.findings.clear()
+            else:
+                self._is_serial = True
+                self.result.notes.append(
+                    "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
+                )
+            return False
+        return not self._is_serial
 
     async def _record_baseline_run(self, *, is_patient: bool = False) -> None:
         """Runs the test once without faults and adds the run to the baseline."""
         now = asyncio.get_running_loop().time
         begin = now()
-        error, run = await self._run_test_retrying_on_lost_lease(
-            None, is_patient=is_patient, number=next(self._numbers)
-        )
+        error, run = await self._run_without_faults(is_patient=is_patient, number=next(self._numbers))
         self._run_seconds = now() - begin
         if error is not None:
             raise error
@@ -421,51 +517,32 @@ class FaultTrialRunner:
         allowed = [PlannedFault("change", str(each)) for each in changes if not each.is_immutable]
         return allowed, len(changes) - len(allowed)
 
-    def _open_trial(
-        self, fault: PlannedFault | None = None, test: Code | None = None, *, is_patient: bool = False
-    ) -> AbstractAsyncContextManager[FaultInjectionTrial]:
-        settings = self._settings if test is None else replace(self._settings, test=test)
-        injected = None if fault is None or fault.action in (*BASELINE_ACTIONS, "change") else fault
-        return open_trial(
-            settings, self._snapshot, self._baseline_runs, self._masks, injected, is_patient=is_patient
+    async def _execute(
+        self, fault: PlannedFault | None, *, is_patient: bool = False, number: int = 0
+    ) -> Execution:
+        work = partial(self._executor.execute, fault, is_patient=is_patient, number=number)
+        if self._workers is None:
+            return await work(self._judge_baseline_run)
+        return await self._workers.run(
+            work, self._judge_baseline_run, self._cluster_ranges, is_first=not self._baseline_runs
         )
 
-    async def _run_trial(
-        self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool = False
-    ) -> RecordedRun:
-        _, run = await self._run_test_retrying_on_lost_lease(fault, test, is_patient=is_patient)
-        return (
-            await self._run_trial(replace(fault, is_brief=True))
-            if fault and run.failure == "test-gives-up"
-            else run
-        )
-
-    async def _run_test_retrying_on_lost_lease(
-        self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
+    async def _run_without_faults(
+        self, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError | None, RecordedRun]:
-        """Runs the test, and returns (error, run). The error is for the caller to raise if a fault-free run
-        failed.
-        """
-        judge = self._judge_baseline_run if fault is None and test is None else None
-        # Retry if the operator lost its Lease, which can happen when the host stalls.
-        for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
-            async with self._open_trial(fault, test, is_patient=is_patient) as trial:
-                run = await trial.run(number, judge)
-                is_refused_lease = any(" leases." in each for each in run.refusals)
-                if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or is_refused_lease:
-                    if judge is not None:
-                        judge(run)
-                    return trial.build_baseline_failure_error(run), run
-        raise ShakeSetupError(
-            f"the operator has lost its Lease in {_MAX_ATTEMPTS_ON_LEASE_LOSS} runs in a row: if the machine is overloaded, give fewer --jobs"
-        )
+        """Returns the error to raise if the run has failed, and the run."""
+        execution = await self._execute(None, is_patient=is_patient, number=number)
+        self._judge_baseline_run(run := cast("RecordedRun", execution.result))
+        return execution.error, run
+
+    async def _run_trial(self, fault: PlannedFault) -> RecordedRun:
+        run = cast("RecordedRun", (await self._execute(fault)).result)
+        return await self._run_trial(replace(fault, is_brief=True)) if run.failure == "test-gives-up" else run
 
     async def _run_spec_change_experiment(
         self, fault: PlannedFault, *, is_patient: bool = False
     ) -> SpecChangeTestRuns:
-        return await self._samples.run_spec_change_experiment(
-            fault.target, partial(self._run_trial, None, is_patient=is_patient)
-        )
+        return cast("SpecChangeTestRuns", (await self._execute(fault, is_patient=is_patient)).result)
 
 
 async def _run_concurrently(works: Sequence[Coroutine[Any, Any, None]]) -> None:

@@ -40,6 +40,7 @@ from kube.shake.core.masks import (
 )
 from kube.shake.core.pace import OperatorTimingMeter
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
+from kube.shake.liveness import LivenessProbe
 from kube.shake.programs import RestartableProgram
 from kube.why.secrets import collect_strings_to_redact
 
@@ -101,6 +102,7 @@ class RequestInterceptor:
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
         self.test_objects: set[ObjectRef] = set()
+        self.probe = LivenessProbe()
         self._log_offset = 0
         """The size of the operator's log at its last write that changed something."""
 
@@ -246,6 +248,8 @@ class RequestInterceptor:
         )
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
+        elif by == "operator" and request.resource.kind != "Event":
+            self.probe.record_operator_write(write.ref, request.body)
         if by == "test":
             self.test_objects.add(write.ref)
         # before sending, as the client may log a Secret even if the write fails
@@ -332,6 +336,8 @@ class RequestInterceptor:
         logged = call.to_log_entry(status)
         if isinstance(result, ObjectResult):
             self.record_secret_values(result.object)
+            if write.by == "test" and not write.subresource:
+                self.probe.record_test_write(write.ref, result.encoded)
         if not logged.changed or self._masks.is_ignored(kind) or self._is_leader_election_lock(call):
             return replace(write, status=status, changed=False)
         if is_generated:

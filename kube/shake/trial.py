@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from ipaddress import ip_address
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -16,17 +16,21 @@ from msgspec.structs import replace
 from kube.actors.network.load_balancers import LOOPBACK_ADDRESS_RANGE, SIMULATED_ADDRESS_RANGE
 from kube.actors.runtime.errors import StopTimeoutError
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.core_v1 import Secret
+from kube.api.types.core_v1 import Secret, Taint
 from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
+from kube.cluster.config import default_node_config
 from kube.controllers.nodeipam import default_cluster_cidr
+from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.shake.core.crashes import find_crashes
 from kube.shake.core.differences import new_difference
 from kube.shake.core.injection import FaultInjectionState
+from kube.shake.core.installation import OPERATOR_NODE
 from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
 from kube.shake.core.machine import (
+    BUSY_TICK_FRACTION,
     OperatorAndTestStatus,
     RunFailedError,
     TrialCommand,
@@ -40,6 +44,7 @@ from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_sec
 from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
 from kube.shake.core.progress import (
     find_unfinished_reconciles,
+    find_usual_reactions,
     has_reconcile_in_progress,
     seconds_until_retry,
 )
@@ -54,6 +59,8 @@ from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
 _OBSERVATION_SECONDS: Final = 2.0
+_OPERATOR_NODE_NUMBER: Final = 1000
+"""Gives the node an IP address that the other nodes don't have."""
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 
 
@@ -81,11 +88,25 @@ def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
     # Listen even in the setup cluster. HTTPS needs 50 more objects, which later runs can then restore from
     # the setup's snapshot.
-    if settings.uses_external_commands:
+    if settings.uses_external_commands or settings.has_real_nodes:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
         more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
     return Cluster(**{**defaults, **settings.cluster, **more})
+
+
+def new_setup_cluster(settings: ShakeSettings) -> Cluster:
+    """Creates the cluster whose snapshot each run starts from. A snapshot can't hold containers, so real nodes
+    are added only in the runs, and the setup's pods stay pending until then.
+    """
+    if not settings.has_real_nodes:
+        return new_cluster(settings)
+    node = replace(
+        default_node_config(_OPERATOR_NODE_NUMBER, runtime="simulated"),
+        node_name=OPERATOR_NODE,
+        taints=(Taint(key="kube-actors.dev/shake-operator", effect="NoSchedule"),),
+    )
+    return new_cluster(settings, nodes=[node] if settings.image else [])
 
 
 @asynccontextmanager
@@ -93,7 +114,10 @@ async def run_cluster(cluster: Cluster) -> AsyncIterator[Cluster]:
     """Starts the cluster and stops it on exit. A timeout while stopping is ignored, so that a busy host does
     not abort the remaining trials.
     """
-    await cluster.start()
+    try:
+        await cluster.start()
+    except (RuntimeUnavailableError, RuntimeServiceError) as error:
+        raise ShakeSetupError(f"cannot start the nodes: {error}") from None
     try:
         yield cluster
     finally:
@@ -107,6 +131,10 @@ def list_cluster_ip_ranges(config: ClusterConfig) -> list[str]:
     pods = config.cluster_cidr or default_cluster_cidr(len(nodes), config.node_mask)
     ranges = [*pods.split(","), config.service_cluster_ip_range, *(each.pod_cidr for each in nodes)]
     ranges += [each.node_ip for each in nodes if not ip_address(each.node_ip).is_loopback]
+    if config.runtimes() != {"simulated"}:
+        from kube.cri.network.node_network import NODE_CIDRS  # noqa: PLC0415  # lazy import: only for Linux
+
+        ranges += NODE_CIDRS
     if config.load_balancers:
         ranges += map(str, (SIMULATED_ADDRESS_RANGE, LOOPBACK_ADDRESS_RANGE))
     return [each.strip() for each in ranges if each]
@@ -132,11 +160,22 @@ async def open_trial(
     access: dict[str, Any] = {"tokens": users} if settings.uses_external_commands else {}
     pod = OperatorPod(settings.deployed, lambda: cluster) if settings.deployed else None
     if pod is not None:
-        access["programs"] = [pod.rule]
+        access["programs"] = [
+            pod.rule,
+            *cast("Any", ClusterConfig(programs=settings.cluster.get("programs", ())).programs),
+        ]
+    if settings.has_real_nodes:
+        access["nodes"] = settings.cluster.get("nodes", 1)
     async with AsyncExitStack() as parts:
         cluster = await parts.enter_async_context(
             run_cluster(new_cluster(settings, snapshot=snapshot, **access))
         )
+        network = None
+        if settings.has_real_nodes:
+            from kube.shake.real_nodes import NodeNetworkAccess  # noqa: PLC0415  # lazy import: only for Linux
+
+            if network := await NodeNetworkAccess.open(cluster):
+                parts.push_async_callback(network.aclose)
 
         async def create_program_under_test(code: Code, user: UserInfo) -> RestartableProgram:
             made: RestartableProgram
@@ -151,9 +190,10 @@ async def open_trial(
                     "shake", cluster.url, ca=ca, token=tokens[user.username], user=user.username
                 )
                 if pod is not None and user is OPERATOR:
-                    made = await pod.create_program(code, Path(folder), settings.timeout)
+                    made = await pod.create_program(code, Path(folder), settings.timeout, network)
                 else:
-                    made = SubprocessProgram(code, Path(folder), config)
+                    prefix = network.build_command_prefix(Path(folder), "default") if network else ()
+                    made = SubprocessProgram(code, Path(folder), config, prefix=prefix)
             parts.push_async_callback(made.stop)
             return made
 
@@ -189,6 +229,8 @@ class FaultInjectionTrial:
     ) -> None:
         self.cluster = cluster
         self.test = test
+        self.idle_seconds = 0.0
+        """How long the run has waited while no process was busy."""
         self._settings = settings
         self._operator = operator
         self._baseline_runs = learned
@@ -260,6 +302,28 @@ class FaultInjectionTrial:
             # inspect the objects.
             await self.test.stop()
 
+    async def probe_operator(self, run: RecordedRun) -> RecordedRun:
+        """Returns the run with the operator's reactions to the liveness probe, which changes the cluster."""
+        probe, client = self._tap.probe, self.cluster.client
+        awaited = probe.choose_objects(run.watches | {each.ref.kind for each in run.reads})
+        if run.failure or not run.is_complete or not awaited:
+            return run
+        usual = find_usual_reactions(self._baseline_runs)
+        timeout = max(self._machine.reaction_timeout, self._settings.patience * bool(usual))
+        self.cluster.loopback.interceptor.faults = self._tap
+        try:
+            await probe.delete_objects(client)
+            waited, deleted_at = 0.0, self.idle_seconds
+            while not (usual or awaited) <= probe.reactions and waited < timeout:
+                is_busy = await self._wait_one_tick()
+                waited += self._machine.tick_seconds * (BUSY_TICK_FRACTION if is_busy else 1)
+                # Let the garbage collector remove the children first, or there would be nothing to do.
+                if self.idle_seconds > deleted_at + self._settings.quiet / 2:
+                    await probe.create_deleted_objects(client)
+        finally:
+            self.cluster.loopback.interceptor.faults = None
+        return replace(run, reactions=awaited & probe.reactions)
+
     def _has_news(self) -> bool:
         now = asyncio.get_running_loop().time()
         # Before the test has started, a traceback probably comes from an operator that is about to exit.
@@ -287,7 +351,8 @@ class FaultInjectionTrial:
         """Executes the command. Returns the recorded run if it has finished, otherwise None."""
         match command:
             case TrialCommand.WAIT:
-                await self._wait_one_tick()
+                is_busy = await self._wait_one_tick()
+                self._machine.tick(self._tap.changes, is_busy=is_busy)
             case TrialCommand.START_TEST:
                 await self._start_test_process()
             case TrialCommand.STOP_TEST:
@@ -306,7 +371,8 @@ class FaultInjectionTrial:
                 return await self._capture_recorded_run()
         return None
 
-    async def _wait_one_tick(self) -> None:
+    async def _wait_one_tick(self) -> bool:
+        """Returns whether the server or a program is busy."""
         now, seconds = asyncio.get_running_loop().time, self._machine.tick_seconds
         begin = now()
         await asyncio.sleep(seconds)
@@ -317,7 +383,8 @@ class FaultInjectionTrial:
         )
         if not is_busy:
             self._meter.tick(seconds, now() - begin)
-        self._machine.tick(self._tap.changes, is_busy=is_busy)
+            self.idle_seconds += seconds
+        return is_busy
 
     async def _start_test_process(self) -> None:
         self._first_watches = self._watched_kinds()

@@ -9,20 +9,30 @@ from typing import Any, Final
 import click
 
 from kube.base import logging
-from kube.cli.flags.options import build_log_level_option, controllers_option, is_flag_set, output_option
+from kube.cli.errors import CommandError
+from kube.cli.flags.options import (
+    add_image_registry_options,
+    build_log_level_option,
+    controllers_option,
+    is_flag_set,
+    output_option,
+    runtime_option,
+)
+from kube.cli.flags.programs import host_image_option, load_image_rules
 
+_CLUSTER_FLAGS: Final = ("nodes", "controllers", "runtime", "host_images", "plain_http", "registry_mirrors")
 _REPLAY_COMMAND_FLAGS: Final = (
     "setup",
     "samples",
-    "program",
+    "programs",
+    "programs_file",
     "test",
     "ignore",
     "runs",
     "quiet",
     "patience",
     "timeout",
-    "nodes",
-    "controllers",
+    *_CLUSTER_FLAGS,
 )
 """The flags that are copied into the suggested ``kube shake --replay`` command."""
 _CONFLICTING_FLAGS: Final = {
@@ -61,8 +71,17 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 )
 @click.option(
     "--program",
+    "programs",
+    multiple=True,
     metavar="IMAGE=COMMAND",
-    help="The operator, in place of the words after --. It runs as the pod of the Deployment in --setup with this image.",
+    help="Run this command for the pods with this image, as kube up does. Can be repeated. Without words after --, "
+    "the first one is the operator, which runs as the pod of its Deployment in --setup.",
+)
+@click.option(
+    "--programs",
+    "programs_file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="A YAML file with such rules for other pods than the operator's.",
 )
 @click.option(
     "--ignore",
@@ -101,7 +120,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     "--jobs",
     "-j",
     type=int,
-    help="The number of concurrent trials.  [default: three for each core, at most 8]",
+    help="The number of concurrent trials.  [default: as many as the processors and the memory allow]",
 )
 @click.option("--budget", metavar="DURATION", help="Start no more trials after this time, such as 5m.")
 @click.option(
@@ -133,7 +152,12 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     show_default=True,
     help="The limit for the operator's start, for settling, and for the test while nothing changes.",
 )
-@click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
+@click.option(
+    "--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="The number of nodes."
+)
+@runtime_option
+@host_image_option
+@add_image_registry_options
 @controllers_option
 @output_option
 @build_log_level_option("error")  # hide warnings, since the injected faults cause them
@@ -155,6 +179,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.cluster.config import ClusterConfig  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # lazy import: keeps --help fast
 
@@ -169,38 +194,51 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
         flags["operator"],
     )
     try:
-        flags["image"], flags["operator"] = _parse_operator_command(flags.pop("program"), flags["operator"])
+        flags["image"], flags["operator"], programs = _parse_programs(
+            flags.pop("programs"), flags["operator"]
+        )
         if replay is not None:
             validate_fault_pattern(replay)
         if flags["test"] is None:
             project.fill_flags_from_project_layout(flags)
-        cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
+        cluster = {name: flags.pop(name) for name in _CLUSTER_FLAGS}
+        cluster["programs"] = load_image_rules(programs, flags.pop("programs_file"))
+        ClusterConfig(**cluster)  # raises ValueError for flags that don't go together
         settings = build_settings(**flags, cluster=cluster, replay=command)
         process = ShakeCommandRunner(settings, ShakeReportWriter(as_json=output == "json", **files))
-    except (ValueError, ShakeSetupError) as error:
+    except (ValueError, ShakeSetupError, CommandError) as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())
     process.run(replay, is_listing=is_listing)
 
 
-def _parse_operator_command(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
-    """Returns the operator's image (or "") and its command. Raises ValueError."""
-    if (program is None) == (not words):
+def _parse_programs(
+    programs: tuple[str, ...], words: tuple[str, ...]
+) -> tuple[str, tuple[str, ...], tuple[str, ...]]:
+    """Returns the operator's image (or ""), its command, and the rules for other pods. Raises ValueError."""
+    is_repeated = any(tuple(shlex.split(each.partition("=")[2])) == words for each in programs if words)
+    if is_repeated or not (programs or words):
         raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
-    if program is None:
-        return "", words
-    image, _, command = program.partition("=")
+    if words:
+        return "", words, programs
+    image, _, command = programs[0].partition("=")
     if not image or not command.strip():
-        raise ValueError(f"--program takes IMAGE=COMMAND, as in controller=./bin/manager, not {program!r}")
-    return image, tuple(shlex.split(command))
+        raise ValueError(
+            f"--program takes IMAGE=COMMAND, as in controller=./bin/manager, not {programs[0]!r}"
+        )
+    return image, tuple(shlex.split(command)), programs[1:]
 
 
 def _flag_to_args(name: str, value: Any) -> list[str]:
     """Rebuilds the command-line arguments for a flag, or returns [] if the user did not set it."""
     if not is_flag_set(name):
         return []
-    values = [",".join(value)] if name == "controllers" else value if isinstance(value, tuple) else [value]
-    return [word for each in values for word in (f"--{name}", str(each))]
+    if name == "controllers":
+        value = ",".join(value)
+    elif name == "registry_mirrors":
+        value = tuple(f"{registry}={url}" for registry, urls in value.items() for url in urls)
+    flag = next(each.opts[0] for each in click.get_current_context().command.params if each.name == name)
+    return [word for each in (value if isinstance(value, tuple) else [value]) for word in (flag, str(each))]
 
 
 def _format_replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:

@@ -109,7 +109,7 @@ class ShakeCommandRunner:
         if not result.outcomes and (seconds := self._shaker.expected_seconds) > _LONG_RUN_SECONDS:
             estimate = (
                 f"The {result.planned} trials will take about {seconds / 60:.0f} minutes. The most promising come first, and Ctrl-C or "
-                "--budget ends them with a report. While the processors are idle, more --jobs help."
+                "--budget ends them with a report."
             )
             self._bar.console.out(*result.notes, estimate, sep="\n", highlight=False)
         if result.outcomes and (self._bar.disable or result.outcomes[-1].verdict == "finding"):

@@ -84,8 +84,8 @@ def describe_unreachable_addresses(baseline: Sequence[RecordedRun], masks: Volat
             return [
                 (
                     f"The operator could not reach {', '.join(addresses[:3])}, because simulated pods run no servers. What it "
-                    "would do after connecting was not tested. If it takes the address from its arguments or from a sample, "
-                    "start that server outside the cluster, and give its address after -- or in --samples."
+                    "would do after connecting was not tested. Run those pods for real: as host programs with "
+                    "--runtime process --program IMAGE=COMMAND, or from their images with --runtime oci."
                 )
             ]
     return []

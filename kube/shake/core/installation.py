@@ -16,6 +16,8 @@ Json = dict[str, Any]
 WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 ADD_ONS: Final = ("cert-manager.io", "monitoring.coreos.com")
 """API groups of the add-ons that kubebuilder and operator-sdk manifests expect to be installed."""
+OPERATOR_NODE: Final = "shake-operator"
+"""The simulated node that holds the operator's pod if the other nodes are real."""
 _INJECT_CA_ANNOTATION: Final = "cert-manager.io/inject-ca-from"
 _LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|127\.0\.0\.1|\[::\])?:([1-9][0-9]{3,4})$")
 
@@ -80,12 +82,12 @@ def find_manager_image(objects: Sequence[Json]) -> str | None:
 
 
 def prepare_operator_deployment(
-    objects: Sequence[Json], image: str, fits: Callable[[str], bool]
+    objects: Sequence[Json], image: str, fits: Callable[[str], bool], node: str = ""
 ) -> OperatorDeployment:
     """Adapts the operator's container so that the operator can be killed and restarted.
 
     ``fits(name)`` must be true for the operator's image. Raises ValueError unless exactly one container
-    matches.
+    matches. If ``node`` is given, the pod is assigned to it.
     """
     containers = list(_iter_workload_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]
@@ -98,6 +100,8 @@ def prepare_operator_deployment(
     workload, container = found[0]
     pod, original = workload["spec"]["template"]["spec"], dict(container)
     workload["spec"]["replicas"] = 1
+    if node:
+        pod |= {"nodeName": node, "nodeSelector": None, "affinity": None}
     # Remove the probes. They would slow down each trial, and make the kubelet restart an operator that a
     # fault has killed.
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):

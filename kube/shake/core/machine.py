@@ -17,7 +17,7 @@ from kube.shake.core.records import OperatorTiming, RunFailure
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
 """The cluster counts as settled after a quiet period without writes. That period lasts this many ticks."""
-_BUSY_TICK_FRACTION: Final = 0.1
+BUSY_TICK_FRACTION: Final = 0.1
 """While the API server or a process is busy, the trial's clock runs at this fraction of its normal speed. If
 it stopped entirely, a run with a constantly busy operator would never end.
 """
@@ -176,7 +176,7 @@ class TrialStateMachine:
         object. Raises RunFailedError if objects never stop changing.
         """
         # Nearly stop the clock while anything is busy, so that a slow host can't fail a trial.
-        self._now += self.tick_seconds * (_BUSY_TICK_FRACTION if is_busy else 1)
+        self._now += self.tick_seconds * (BUSY_TICK_FRACTION if is_busy else 1)
         if changes > self._changes:
             self._changes = changes
             self._reset_quiet_timer()
@@ -226,6 +226,11 @@ class TrialStateMachine:
             return command
         self._check_timeouts()
         return TrialCommand.WAIT
+
+    @property
+    def reaction_timeout(self) -> float:
+        """The seconds within which a working operator reacts to a change."""
+        return self._recovery_timeout + self._period
 
     # -- phase transitions
 

@@ -70,10 +70,14 @@ class VolatileFieldMasks:
     """
 
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
+        self._arguments = ignored, ranges
         self._pattern = re.compile("|".join(map(_pattern_to_regex, (*_ALWAYS_IGNORED, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
         # Cache the flattened objects, because the same baseline objects are flattened for every comparison.
         self._fields_cache = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return VolatileFieldMasks, self._arguments  # without the cache
 
     def mask_text(self, text: str, suffixes: Collection[str]) -> str:
         """Replaces UIDs, timestamps and IP addresses with placeholders, and the given generated-name suffixes

@@ -121,7 +121,7 @@ class UpdateVersusCreateComparer:
                 for key in find_failed_connections(run, self._masks):
                     errors.pop(key, None)
         if errors:
-            return f"the operator can't reach a simulated pod: {next(iter(errors.values()))}"
+            return f"the operator can't reach a pod: {next(iter(errors.values()))}"
         error = self._find_blocking_reconcile_error(experiment, found)
         return error and f"its reconcile fails even without the change: {error}"
 

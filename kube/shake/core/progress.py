@@ -1,7 +1,7 @@
 """Decides whether the operator has finished reconciling the test's objects.
 
 The API does not show the end of a reconcile. The evidence is therefore that the operator was at work after the
-fault or the change, and that neither its log nor the object says that work is left.
+fault or the change, that neither its log nor the object says that work is left, and that it still takes new work.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -13,7 +13,7 @@ import msgspec
 
 from kube.shake.core.differences import Difference, get_object_ref, is_below_field
 from kube.shake.core.installation import Json
-from kube.shake.core.records import ObjectRef, RecordedRun, UnfinishedReconcile
+from kube.shake.core.records import ANY_OBJECT, ObjectRef, RecordedRun, UnfinishedReconcile
 
 _MAX_RETRY_SECONDS: Final = 120.0
 """A run waits for an announced retry that is due within this time. kopf's default is 60 s."""
@@ -162,7 +162,7 @@ def explain_unfinished_fault_trial(baseline: Sequence[RecordedRun], run: Recorde
     if not run.requested_kinds:
         return "the operator has done nothing since its restart; if it needs longer, raise --patience"
     after = [each for each in run.states if each.fault_at is not None]
-    return next(iter(_explain_unfinished(baseline, after).values()), "")
+    return next(iter(_explain_unfinished(baseline, after).values()), "") or _explain_silence(baseline, run)
 
 
 def explain_unfinished_change_trial(
@@ -176,7 +176,34 @@ def explain_unfinished_change_trial(
     # that hangs only in that the operator reacts to other steps.
     if run.requests == before.requests and not any(map(_reacts_to_later_steps, baseline)):
         return "the operator sent no request after the change, so its first reconcile may never have ended"
-    return ""
+    return _explain_silence(baseline, run)
+
+
+def find_usual_reactions(baseline: Sequence[RecordedRun]) -> frozenset[ObjectRef]:
+    """Returns the reactions to the liveness probe that a trial must show. A run without any reaction may not have
+    waited long enough.
+    """
+    return frozenset.intersection(*[run.reactions for run in baseline if run.reactions] or [frozenset()])
+
+
+def _explain_silence(baseline: Sequence[RecordedRun], run: RecordedRun) -> str:
+    if run.reactions is None or not (missing := find_usual_reactions(baseline) - run.reactions):
+        return ""
+    subject = "the test's objects were" if ANY_OBJECT in missing else f"{min(missing)} was"
+    return (
+        f"the operator may hang: it did not react when {subject} deleted and created again at the end; "
+        "if it needs longer, raise --patience"
+    )
+
+
+def describe_missing_liveness_check(baseline: Sequence[RecordedRun]) -> list[str]:
+    if find_usual_reactions(baseline) or all(run.reactions is None for run in baseline):
+        return []
+    note = (
+        "A silent hang after a fault would not be noticed, because even without faults the operator writes nothing "
+        "when the test's objects are deleted and created again."
+    )
+    return [note]
 
 
 def _reacts_to_later_steps(run: RecordedRun) -> bool:

@@ -1,6 +1,6 @@
 """The data recorded during one run of the test."""
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
@@ -28,6 +28,9 @@ class ObjectRef(Struct, frozen=True, order=True):
     @property
     def has_generated_name(self) -> bool:
         return "*" in self.name or self.name == "pvc-<uid>"
+
+
+ANY_OBJECT: Final = ObjectRef("", "", "")
 
 
 class RecordedWrite(Struct, frozen=True, kw_only=True):
@@ -141,6 +144,10 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The number of the operator's requests, without watches, Events and leader election."""
     requested_kinds: frozenset[str] = frozenset()
     """The kinds that the operator has read, watched or written since its last start, apart from leader election."""
+    reactions: frozenset[ObjectRef] | None = None
+    """The objects to whose deletion and re-creation the operator reacted after the run, or None if there was no
+    such liveness probe. ``ANY_OBJECT`` stands for a reaction to any of them.
+    """
     log: str = ""
     """The tail of the operator's output."""
 

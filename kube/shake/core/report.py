@@ -1,6 +1,7 @@
 """The results of all trials and their text report."""
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 
@@ -97,6 +98,15 @@ def record_trial_outcome(result: ShakeResult, outcome: Outcome) -> None:
         result.not_reached.append(outcome.trial)
     elif outcome.verdict == "not confirmed":
         result.not_repeated.append(outcome.trial)
+
+
+def sort_by_plan(result: ShakeResult, plan: Sequence[str]) -> None:
+    """Removes the order in which the trials happened to finish, which depends on the number of jobs."""
+    ranks = defaultdict(int, {name: rank for rank, name in enumerate(plan)})
+    result.outcomes.sort(key=lambda each: ranks[each.trial])
+    result.findings.sort(key=lambda each: min(ranks[name] for name in each.trials))
+    for names in (result.not_reached, result.not_repeated, *(each.also for each in result.findings)):
+        names.sort(key=ranks.__getitem__)
 
 
 def describe_coverage_gap(result: ShakeResult) -> str:

@@ -36,3 +36,20 @@ def _unschedulable_pods(run: RecordedRun) -> set[ObjectRef]:
         for condition in msgspec.json.decode(encoded).get("status", {}).get("conditions", ())
         if condition.get("reason") == "Unschedulable"
     }
+
+
+def describe_waiting_containers(baseline: Sequence[RecordedRun]) -> list[str]:
+    """Returns a note for each image whose container does not run at the end of the last baseline run."""
+    reasons = {}
+    for encoded in sorted(
+        encoded for run in baseline[-1:] for ref, encoded in run.objects if ref.kind == "Pod"
+    ):
+        status = msgspec.json.decode(encoded).get("status", {})
+        for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
+            if waiting := container.get("state", {}).get("waiting"):
+                reasons[container["image"]] = waiting.get("message") or waiting.get("reason")
+    return [
+        f"A container of {image} does not run, so the operator was tested without it: {reason}. "
+        f"--program {image}=COMMAND runs a host program in its place."
+        for image, reason in reasons.items()
+    ]

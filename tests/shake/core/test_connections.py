@@ -1,4 +1,4 @@
-"""Which log lines show that the operator could not reach a simulated pod."""
+"""Which log lines show that the operator could not reach a pod."""
 
 import pytest
 
