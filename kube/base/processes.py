@@ -60,13 +60,6 @@ def descendants(pid: int) -> list[int]:
     return [each for child in children for each in (child, *descendants(child))]
 
 
-def is_running(pid: int) -> bool:
-    """Returns whether any thread of the process is runnable or waiting for disk I/O. Always False on systems
-    other than Linux.
-    """
-    return any(text.rpartition(b")")[2][1:2] in (b"R", b"D") for text in _read_thread_files(pid, "stat"))
-
-
 def _read_thread_files(pid: int, name: str) -> list[bytes]:
     """Reads the /proc file ``name`` of each thread of a process, skipping threads that exit in the meantime."""
     found = []

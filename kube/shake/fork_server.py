@@ -136,7 +136,10 @@ class _Worker:
             return Reply(NamespaceError(error.strerror))
         imported = set(sys.modules)
         try:
-            value: Execution | Exception = uvloop.run(self._run_until_cancelled(job))
+            # Not asyncio.Runner: when it restores the signal handler, Python 3.11 formats the whole result.
+            value: Execution | Exception = uvloop.new_event_loop().run_until_complete(
+                self._run_until_cancelled(job)
+            )
         except Exception as error:  # noqa: BLE001  # the runner raises it
             error.add_note(f"In a worker process:\n{traceback.format_exc()}")
             value = error

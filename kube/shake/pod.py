@@ -123,8 +123,7 @@ class _OperatorPodProcess(SubprocessProgram):
         so that its webhooks are up.
         """
         await super().start()
-        for pid in self.pids()[:1]:
-            self._launch.adopt(pid)
+        self._launch.adopt(self.pid)
         probe, self._probe = self._probe, None
         now = asyncio.get_running_loop().time
         deadline = now() + self._seconds
