@@ -1,7 +1,7 @@
 """Gives each trial its verdict, and repeats runs to confirm a new difference."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from kube.shake.core.differences import Difference, new_difference
@@ -49,6 +49,11 @@ class TrialEvaluator:
     run_trial: Callable[[PlannedFault], Awaitable[RecordedRun]]
     run_patient_experiment: Callable[[PlannedFault], Awaitable[SpecChangeTestRuns]]
     record_baseline_run: Callable[[], Awaitable[None]]
+    _evidence: list[tuple[Finding, RecordedRun]] = field(default_factory=list)
+
+    def find_refuted_findings(self) -> list[Finding]:
+        """Returns the findings whose differences a later run without faults has shown too."""
+        return [each for each, run in self._evidence if not self._find_differences_after_fault(run)]
 
     def new_comparer(self) -> UpdateVersusCreateComparer:
         return UpdateVersusCreateComparer(self.baseline_runs, self.masks_of_changes)
@@ -184,6 +189,8 @@ class TrialEvaluator:
             replay=self.replay_command(str(fault)),
         )
         self.findings.append(finding)
+        if run.fault_at is not None:
+            self._evidence.append((finding, run))
         return finding
 
 

@@ -26,7 +26,7 @@ from kube.shake.core.capacity import count_unmeasured_jobs
 from kube.shake.core.connections import describe_unreachable_addresses
 from kube.shake.core.differences import Difference
 from kube.shake.core.judge import find_differences
-from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.masks import ELECTION_PATTERNS, VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import HISTORY_PATTERNS, SpecChangeTestRuns
@@ -52,6 +52,7 @@ from kube.shake.core.report import (
     Outcome,
     ShakeResult,
     record_trial_outcome,
+    retract_finding,
     sort_by_plan,
 )
 from kube.shake.core.scheduling import describe_unschedulable_pods, describe_waiting_containers
@@ -97,6 +98,8 @@ class FaultTrialRunner:
         on_baseline_error: Callable[[Difference], None] = lambda _: None,
     ) -> None:
         self.result = ShakeResult(min_coverage=settings.min_coverage)
+        if settings.has_real_nodes:
+            settings = replace(settings, ignore=[*settings.ignore, *ELECTION_PATTERNS])
         self._settings = settings
         self._on_progress = on_progress
         self._on_baseline_error = on_baseline_error
@@ -320,6 +323,8 @@ class FaultTrialRunner:
             for name in map(str, faults):
                 if name not in decided:
                     record_trial_outcome(self.result, Outcome(name, "not run", reason))
+            for finding in self._evaluator.find_refuted_findings():
+                retract_finding(self.result, finding)
             sort_by_plan(self.result, [*map(str, faults)])
 
     async def replay_trial(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:

@@ -167,6 +167,11 @@ async def open_trial(
     if settings.has_real_nodes:
         access["nodes"] = settings.cluster.get("nodes", 1)
     async with AsyncExitStack() as parts:
+        # The files must outlast the cluster, because a request that is still in flight looks at the operator's log.
+        if settings.uses_external_commands:
+            root = Path(
+                parts.enter_context(TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True))
+            )
         cluster = await parts.enter_async_context(
             run_cluster(new_cluster(settings, snapshot=snapshot, **access))
         )
@@ -182,18 +187,16 @@ async def open_trial(
             if callable(code):
                 made = FunctionProgram(code, cluster.loopback, user, cluster.client.clock)
             else:
-                folder = parts.enter_context(
-                    TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True)
-                )
+                (folder := root / user.username.removeprefix("shake:")).mkdir()
                 ca = cluster.kubeconfig().connection().ca
                 config = build_kubeconfig(
                     "shake", cluster.url, ca=ca, token=tokens[user.username], user=user.username
                 )
                 if pod is not None and user is OPERATOR:
-                    made = await pod.create_program(code, Path(folder), settings.timeout, network)
+                    made = await pod.create_program(code, folder, settings.timeout, network)
                 else:
-                    prefix = network.build_command_prefix(Path(folder), "default") if network else ()
-                    made = SubprocessProgram(code, Path(folder), config, prefix=prefix)
+                    prefix = network.build_command_prefix(folder, "default") if network else ()
+                    made = SubprocessProgram(code, folder, config, prefix=prefix)
             parts.push_async_callback(made.stop)
             return made
 

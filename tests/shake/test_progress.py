@@ -44,6 +44,30 @@ def test_an_operator_that_hangs_after_its_restart_is_not_clean() -> None:
     assert (verdicts(result), exit_status(result)) == ([("not confirmed", reason)], 3)
 
 
+@pytest.mark.parametrize("shops", [["shop"], ["shop", "other"]], ids=["one object", "one of two objects"])
+@pytest.mark.parametrize("hangs", [False, True])
+def test_an_operator_that_hangs_silently_after_its_last_write_is_not_clean(
+    hangs: bool, shops: list[str]
+) -> None:
+    async def reconcile(shop: Any, client: Client) -> None:
+        try:
+            await client.patch(shop, {"status": {"open": True}}, subresource="status")
+        except ApiError:
+            if hangs:
+                await forever()
+
+    async def test(client: Client) -> None:
+        for name in shops:
+            await client.apply(SHOP.replace("name: shop", f"name: {name}"))
+
+    operator = Controller("shops", reconcile, workers=2).run
+    result = shaken(operator, test, setup=test_samples.CRD, only="lose-answer:* default/shop/status")
+    ((verdict, reason),) = verdicts(result)
+    assert (verdict, "the operator may hang" in reason) == ("not confirmed" if hangs else "clean", hangs), (
+        reason
+    )
+
+
 @pytest.mark.parametrize("seconds", [0, 5], ids=["at once", "after a timeout"])
 def test_a_controller_that_never_reaches_its_database_is_not_clean(seconds: int) -> None:
     async def reconcile(_shop: Any, client: Client) -> None:
@@ -57,6 +81,7 @@ def test_a_controller_that_never_reaches_its_database_is_not_clean(seconds: int)
     )
     assert (verdicts(result), exit_status(result)) == ([("not confirmed", reason)], 3)
     assert "The operator could not reach shop.default.svc, because" in format_report(result)
+    assert "--runtime process --program IMAGE=COMMAND" in format_report(result)
 
 
 @pytest.mark.parametrize("hangs", [False, True])

@@ -109,6 +109,25 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
 
 
 @pytest.mark.long
+def test_a_later_run_without_faults_refutes_a_finding() -> None:
+    numbers = itertools.count()
+
+    async def operator(client: Client) -> None:
+        await put(client, "first")
+        await put(client, "second")
+        await forever()
+
+    async def moody(client: Client) -> None:
+        # Each trial runs twice, and is followed by a run without faults.
+        number = next(numbers)
+        await put(client, "mood", odd=str(number in (2, 3, 7)), other=str(number in (5, 6)))
+
+    result = shaken(operator, moody, only="kill")
+    assert [each.verdict for each in result.outcomes] == ["not confirmed", "finding"]
+    assert found(result) == ["ConfigMap default/mood differs in data.other"]
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("odd_run", [2, 3], ids=["the first trial", "the second trial"])
 def test_a_finding_has_only_the_differences_of_both_trials(odd_run: int) -> None:
     numbers = itertools.count()

@@ -43,6 +43,10 @@ _ALWAYS_IGNORED: Final = (
     f"*.{VERSION_BUMP_ANNOTATION}",
     f"*.{LEADER_ELECTION_ANNOTATION}",
 )
+ELECTION_PATTERNS: Final = tuple(
+    f"status.*{name}*" for role in ("leader", "primary", "master") for name in (role, role.title())
+)
+"""The fields that report an election among real pods, whose winner is random."""
 _UID_PATTERN: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TIMESTAMP_PATTERN: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
 _IP_ADDRESS_PATTERN: Final = (

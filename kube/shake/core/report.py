@@ -100,6 +100,15 @@ def record_trial_outcome(result: ShakeResult, outcome: Outcome) -> None:
         result.not_repeated.append(outcome.trial)
 
 
+def retract_finding(result: ShakeResult, finding: Finding) -> None:
+    result.findings.remove(finding)
+    for at, each in enumerate(result.outcomes):
+        if each.trial in finding.trials:
+            reason = f"in a run without faults too: {each.reason}"
+            result.outcomes[at] = Outcome(each.trial, "not confirmed", reason, each.seconds)
+            result.not_repeated.append(each.trial)
+
+
 def sort_by_plan(result: ShakeResult, plan: Sequence[str]) -> None:
     """Removes the order in which the trials happened to finish, which depends on the number of jobs."""
     ranks = defaultdict(int, {name: rank for rank, name in enumerate(plan)})

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -54,7 +54,7 @@ DAEMON = (
 
 
 @contextmanager
-def running(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
+def running(folder: Path, *arguments: str, prefix: Sequence[str] = ()) -> Iterator[subprocess.Popen[str]]:
     """Afterwards no temporary file may be left, and none of the processes that the file ``pids`` names."""
     for name in ("my tmp", ".kube"):
         (folder / name).mkdir(exist_ok=True)
@@ -62,7 +62,7 @@ def running(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     (folder / "careless.py").write_text(CARELESS)
     own = {"HOME": str(folder), "TMPDIR": str(folder / "my tmp"), "KUBECONFIG": str(folder / ".kube/config")}
     with subprocess.Popen(
-        [sys.executable, "-m", "kube.cli.main", "shake", *QUICK, *arguments],
+        [*prefix, sys.executable, "-m", "kube.cli.main", "shake", *QUICK, *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -215,8 +215,10 @@ def test_a_program_that_does_not_exist() -> None:
     [
         ("-- operator", "give --test or --samples"),
         ("--test true", "give the operator's command once"),
-        ("--test true --program a=b operator", "give the operator's command once"),
+        ("--test true --program a=operator operator", "give the operator's command once"),
         ("--test true --program operator", "--program takes IMAGE=COMMAND"),
+        ("--test true --program a=b --program db", "a rule is IMAGE=COMMAND"),
+        ("--test true --host-image db operator", "host images need the runtime process or oci"),
         ("--test true --budget soon operator", "budget must be a positive number"),
         ("--test true --ignore Site: operator", "give a kind, a field or both"),
         ("--test true --setup missing operator", "does not exist"),
