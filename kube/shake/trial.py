@@ -59,6 +59,8 @@ from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
 _OBSERVATION_SECONDS: Final = 2.0
+_API_ENDPOINTS: Final = [ObjectRef(kind, "default", "kubernetes") for kind in ("Endpoints", "EndpointSlice")]
+"""These hold an address of the machine, which is different in a network namespace."""
 _OPERATOR_NODE_NUMBER: Final = 1000
 """Gives the node an IP address that the other nodes don't have."""
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
@@ -505,7 +507,7 @@ class FaultInjectionTrial:
             times=tuple(self._injection.times),
             reads=tuple(self._injection.reads),
             pace=self._meter.pace,
-            objects=frozenset((ref, stored.value) for ref, _, stored in objects),
+            objects=frozenset((ref, stored.value) for ref, _, stored in objects if ref not in _API_ENDPOINTS),
             checkpoints=tuple(self._checkpoints),
             is_complete=self._machine.has_passed,
             suffixes=frozenset(tap.suffixes),

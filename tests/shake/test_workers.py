@@ -102,9 +102,7 @@ def test_an_operator_with_a_webhook_reaches_its_database(tmp_path: Path) -> None
     installation = f"{test_project.INSTALLATION}---{DATABASE}".replace(
         "\nmetadata: {", "\nmetadata: {namespace: sites, "
     )
-    sample = (
-        "{apiVersion: example.com/v1, kind: Site, metadata: {name: blog, namespace: sites}, spec: {pages: 1}}"
-    )
+    sample = "apiVersion: example.com/v1\nkind: Site\nmetadata: {name: blog}\nspec: {pages: 1}"
     files = {
         "manager.py": test_project.MANAGER.replace('\n    call("POST"', CONNECT),
         "all.yaml": installation,
@@ -118,7 +116,7 @@ def test_an_operator_with_a_webhook_reaches_its_database(tmp_path: Path) -> None
     with running(
         tmp_path,
         *(f"--setup={CRD}", "--setup=all.yaml", "--nodes=1", "--runtime=process", "--only=kill:create *"),
-        f"--test={kubectl} create -f site.yaml && {kubectl} wait --for=create cm/blog --timeout=5m",
+        f"--test={kubectl} create -f site.yaml && until {kubectl} get cm blog; do sleep 0.5; done",
         f"--program=controller={shlex.join(test_project.OPERATOR)}",
         f"--program=db={shlex.join([sys.executable, '-IS', '-c', server])}",
     ) as process:
