@@ -39,7 +39,7 @@ def shake(
     directories and Helm charts. ``image`` identifies the container in ``setup`` that the operator replaces.
 
     With ``virtual_time``, waiting takes no real time, but the async functions can do I/O only through their
-    client. Other keyword arguments are passed to ``Cluster``.
+    client. Other keyword arguments are passed to ``Cluster``, such as ``runtime`` and ``programs`` for real pods.
 
     Unless ``check`` is False, raises AssertionError with the report if there are findings, if any trial was
     inconclusive, if a kind of fault had no trial with a verdict, or if less than the share ``min_coverage`` of the
