@@ -9,12 +9,13 @@ import lzma
 import re
 import tarfile
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Any, Final
 
 from kube.base import text as texts
-from kube.snapshots.contents import get_physical_memory_bytes
+from kube.base.memory import get_memory_limit_bytes
+from kube.store.kv import KeyValue
 
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _DECOMPRESSORS: Final[Mapping[bytes, Callable[[IO[bytes]], io.BufferedIOBase]]] = {
@@ -45,6 +46,17 @@ _MAX_COMPRESSION_RATIO: Final = 200
 """The maximum decompression ratio, to stop gzip bombs. Real dumps compress 10 to 100 times; gzip can reach
 1000, and more if nested.
 """
+_CLUSTER_BYTES: Final = 128 << 20
+_BYTES_PER_OBJECT: Final = 16 << 10
+
+
+def require_memory_for_cluster(keys: Sequence[KeyValue]) -> None:
+    """Raises MemoryError if a cluster with these objects would not fit. Once it runs, a lack of memory would
+    end the process without a message.
+    """
+    needed = _CLUSTER_BYTES + sum(_BYTES_PER_OBJECT + _MEMORY_FACTOR * len(each.value) for each in keys)
+    if needed > get_memory_limit_bytes():
+        raise MemoryError
 
 
 class _CountingReader(io.RawIOBase):
@@ -80,7 +92,7 @@ class DumpReader:
     def __init__(self, name: str) -> None:
         self._name = name
         self._allowance = _INITIAL_UNPACK_LIMIT_BYTES
-        self._room = get_physical_memory_bytes() / _MEMORY_FACTOR
+        self._room = get_memory_limit_bytes() / _MEMORY_FACTOR
         self.skipped: list[str] = []
         """The files in the dump that were not read, although they might contain Kubernetes objects."""
 

@@ -1,12 +1,7 @@
-"""The contents of a snapshot, and its file format, which is a version line followed by gzipped JSON. This
-module does no I/O.
-"""
+"""The contents of a snapshot, and its file format, which is a version line followed by gzipped JSON."""
 
 import gzip
 import io
-import math
-import os
-import sys
 import zlib
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -16,6 +11,7 @@ from msgspec import Struct
 
 from kube.apimachinery import serializer
 from kube.apiserver.bootstrap import master_leases
+from kube.base.memory import get_memory_limit_bytes
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
@@ -90,7 +86,7 @@ def encode(contents: SnapshotContents) -> bytes:
 
 def _decompress(packed: bytes, name: str) -> bytearray:
     """Decompresses a snapshot, after checking that the result fits in the store and in memory."""
-    size = 0
+    size, limit = 0, get_memory_limit_bytes()
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
         while chunk := file.read(_MAX_VALUE_BYTES):
             if len(chunk) == _MAX_VALUE_BYTES and b'"' not in chunk:
@@ -101,21 +97,13 @@ def _decompress(packed: bytes, name: str) -> bytearray:
             # Limit the size, not the compression ratio: valid snapshots can compress very well.
             if size > _MAX_BYTES:
                 raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
-            if size * _MEMORY_FACTOR > get_physical_memory_bytes():
+            if size * _MEMORY_FACTOR > limit:
                 raise MemoryError
         text = bytearray(size)
         file.seek(0)
         for start in range(0, size, _MAX_VALUE_BYTES):
             file.readinto(memoryview(text)[start : start + _MAX_VALUE_BYTES])
     return text
-
-
-def get_physical_memory_bytes() -> float:
-    if sys.platform == "win32":
-        memory = math.inf
-    else:
-        memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    return memory
 
 
 def decode_snapshot_file(data: bytes, name: str) -> SnapshotContents:

@@ -58,6 +58,7 @@ class Snapshot:
                 reader = archives.DumpReader(name)
                 texts = reader.read_directory(path) if file is None else reader.read_file(file, name, head)
                 contents, notes = dump.convert_dump_files(texts, name, reader.skipped)
+                archives.require_memory_for_cluster(contents.keys)
         except ValueError as error:
             raise SnapshotError(str(error)) from None
         except MemoryError:

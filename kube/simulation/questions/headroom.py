@@ -40,7 +40,6 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try if each of them has to be simulated."""
 _ONE_REPLICA_SECONDS: Final = 20
 _ALL_REPLICAS_SECONDS: Final = 900
-_NO_QUOTAS_NOTE: Final = "The dump has no ResourceQuotas. If the cluster has some, add quota to kubectl get."
 
 
 class _Headroom(NamedTuple):
@@ -111,8 +110,6 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
         ledger.fail(name, "no-room", " ".join(found.limits))
     elif found.more < wanted:
         ledger.leave_unchecked(name, Omission(NOT_TRIED, "no replica was placed" if not found.more else ""))
-    if origin.is_dump and simulator.denied is None and not origin.objects_of_kind(ResourceQuota):
-        notes.append(_NO_QUOTAS_NOTE)
 
     fit = f"{pluralize(found.more, 'replica' if isinstance(target, Path) else 'more replica')} of {name} fit{'s' * (found.more == 1)}"
     summary = f"{fit}{f', but {target} asks for {wanted:,}' * (found.more < wanted and wanted > 1)}."

@@ -11,7 +11,14 @@ from kube.api.helpers.pods import is_mirror_pod, is_pod_active
 from kube.api.helpers.resources import pod_requests
 from kube.api.helpers.volumes import get_pvc_storage_class_name, iter_pod_pvcs
 from kube.api.types.apps_v1 import DaemonSet
-from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from kube.api.types.core_v1 import (
+    LimitRange,
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    ResourceQuota,
+)
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.accessor import controller_of
@@ -24,6 +31,7 @@ from kube.simulation.scenario.measuring.availability import (
     is_long_running_workload,
 )
 from kube.simulation.scenario.names import format_name_list, object_reference
+from kube.simulation.scenario.result import Availability
 from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
 
 _RUNNING_CONTROLLERS: Final = frozenset(("Job", *(kind.__name__ for kind in CONTROLLERS)))
@@ -165,11 +173,36 @@ def find_dump_omissions(
     if not initial:
         yield CLUSTER, Omission("missing-pods", "it has no pods")
     present = Counter(workload for _, workload in initial)
+    for name, expected in _iter_reported_pods(origin):
+        if present[name] < expected:
+            yield name, Omission("missing-pods", f"{present[name]} of {expected}")
+
+
+def find_quota_omissions(
+    origin: SourceCluster,
+    initial: Sequence[tuple[Pod, str]],
+    workloads: Sequence[Availability],
+    *,
+    has_new_workloads: bool,
+) -> Iterator[tuple[str, Omission]]:
+    """Yields (subject, omission) if a run needs more pods than the dump has, and the dump may lack what limits
+    them. LimitRanges matter only for new workloads, since the pods of the others were admitted.
+    """
+    present = Counter(workload for _, workload in initial) | Counter(dict(_iter_reported_pods(origin)))
+    grows = any(
+        max((each.desired, *each.desired_over_time)) > max(each.initial, present[each.name])
+        for each in workloads
+    )
+    kinds = (ResourceQuota, LimitRange) if has_new_workloads else (ResourceQuota,) if grows else ()
+    if origin.is_dump and (absent := [kind.__name__ for kind in kinds if not origin.objects_of_kind(kind)]):
+        advice = "if the cluster has some, add quota,limits to kubectl get"
+        yield CLUSTER, Omission("no-quotas", f"the dump has no {' and no '.join(absent)}; {advice}")
+
+
+def _iter_reported_pods(origin: SourceCluster) -> Iterator[tuple[str, int]]:
     for obj in origin.stored.values():
         if isinstance(obj, CONTROLLERS) and is_long_running_workload(obj):
-            name = object_reference(obj)
-            if present[name] < (expected := _count_reported_pods(obj)):
-                yield name, Omission("missing-pods", f"{present[name]} of {expected}")
+            yield object_reference(obj), _count_reported_pods(obj)
 
 
 def _count_reported_pods(workload: Any) -> int:

@@ -23,14 +23,14 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
-from kube.simulation.scenario.coverage import Coverage, find_dump_omissions
+from kube.simulation.scenario.coverage import Coverage, find_dump_omissions, find_quota_omissions
 from kube.simulation.scenario.cross_checks import check_steps
 from kube.simulation.scenario.expectations import judge_scenario
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.inputs.manifests import has_pods
 from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_unsimulated_features
-from kube.simulation.scenario.ledger import parse_accepted_reasons
+from kube.simulation.scenario.ledger import Omission, parse_accepted_reasons
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
@@ -302,15 +302,24 @@ class ScenarioRun:
         (input_nodes, initial), (nodes, pods), origin = start, end, self.loaded.origin
         final = self._name_workloads(pods)
         samples = {workload: pod for pod, workload in final}
-        added = {each.name for each in result.availability} - {name for _, name in initial}
+        added = {each.name for each in result.availability if each.name in samples} - {
+            name for _, name in initial
+        }
+        omissions: list[tuple[str, Omission]] = []
+        if origin is not None:
+            is_extended = bool(added) or any(map(has_pods, self.loaded.objects.values()))
+            omissions += find_dump_omissions(origin, initial)
+            omissions += find_quota_omissions(
+                origin, initial, result.availability, has_new_workloads=is_extended
+            )
         return Trial(
             result=result,
             input_nodes=input_nodes,
             input_pods=list(coverage.follow_pods(initial, final)),
-            omissions=list(find_dump_omissions(origin, initial)) if origin else (),
+            omissions=omissions,
             added_workloads={
                 name: tuple(coverage.find_omissions(samples[name], is_from_dump=False))
-                for name in sorted(added & samples.keys())
+                for name in sorted(added)
             },
             has_drains=any(
                 step.action in ("drain", "upgrade", "interrupt") for step in self.loaded.scenario.steps

@@ -65,7 +65,7 @@ WAYS_OUT: dict[str, tuple[int, list[str]]] = {
     "--output csv": (0, [*SCENARIOS, "-o", "csv", "--log-level=debug"]),
     "--survive": (1, ["--from=dump.json", "--survive", "--write-scenario=out", "-o", "json"]),
     "--fewest-nodes": (3, ["--from=dump.json", "--fewest-nodes", "--write-scenario=out"]),
-    "--fit": (0, ["--from=dump.json", "--fit=new.yaml", "--write-scenario=out"]),
+    "--fit": (3, ["--from=dump.json", "--fit=new.yaml", "--write-scenario=out"]),
     "an invalid Secret": (1, ["invalid.yaml"]),
     "a syntax error": (1, ["broken.yaml"]),
 }

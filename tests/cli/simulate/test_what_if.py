@@ -3,6 +3,8 @@
 import asyncio
 import csv
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -10,7 +12,7 @@ import pytest
 from kube import Cluster
 from kube.client.kubeconfig import kubeconfig as files
 from tests.cli.test_commands import kube
-from tests.simulation.questions.dumps import write_dump
+from tests.simulation.questions.dumps import deployment, write_dump
 from tests.simulation.questions.test_omissions import HEALTHY, OPERATED
 from tests.simulation.scenario.objects import DUMP, workload, write
 from tests.simulation.scenario.test_origin import MONITOR, crd
@@ -92,3 +94,14 @@ def test_an_invalid_manifest_for_fit_is_reported_by_its_own_name(tmp_path: Path)
     (path := tmp_path / "new.json").write_text(json.dumps(workload("New")))
     done = kube("simulate", "--from", str(DUMP), "--fit", str(path), home=tmp_path)
     assert done.stderr.startswith(f'Error: --fit: {path}: Deployment.apps "New" is invalid')
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces a limit on the address space")
+def test_a_dump_that_loads_but_is_too_large_to_run_gets_a_message(tmp_path: Path) -> None:
+    dump = write_dump(tmp_path, [*HEALTHY, *deployment("many", ["a1"] * 3000, 1)])
+    command = 'ulimit -v 220000; exec "$0" -m kube simulate --fewest-nodes --from "$1"'
+    done = subprocess.run(
+        ["sh", "-c", command, sys.executable, dump], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 1
+    assert done.stderr.startswith(f"Error: {dump} is too large for the memory")

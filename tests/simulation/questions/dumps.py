@@ -159,6 +159,16 @@ def budget(app: str, unavailable: int = 1) -> Tree:
     )
 
 
+def quota(pods: int = 10_000) -> Tree:
+    hard = {"hard": {"pods": str(pods)}}
+    return stored("v1", "ResourceQuota", "pods", spec=hard, status={**hard, "used": {"pods": "0"}})
+
+
+def limit_range(millicpus: int = 100_000) -> Tree:
+    limit = {"type": "Container", "max": {"cpu": f"{millicpus}m"}}
+    return stored("v1", "LimitRange", "sizes", spec={"limits": [limit]})
+
+
 def write_dump(folder: Path, objects: Iterable[Tree]) -> Path:
     path = folder / "dump.json"
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}))

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from kube import simulate
 from kube.simulation.questions.answer import SimulationAnswer
 from kube.simulation.questions.fewest_nodes import find_fewest_nodes
 from kube.simulation.questions.headroom import compute_headroom
@@ -17,10 +18,12 @@ from tests.simulation.questions.dumps import (
     container,
     deployment,
     job,
+    limit_range,
     mounting,
     node,
     owned_by,
     pod,
+    quota,
     simulator,
     zonal_volume,
 )
@@ -31,6 +34,7 @@ pytestmark = pytest.mark.long
 
 NODES = [node("a1", "a"), node("b1", "b"), node("b2", "b")]
 HEALTHY = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
+LIMITS = [quota(), limit_range()]
 OPERATED = pod(
     "db-0", "a1", {"containers": [container("db", 500)]}, owned_by("Database", "db", "example.com/v1")
 )
@@ -142,13 +146,39 @@ def test_a_workload_that_is_not_deployed_yet(
     manifest: Tree, outcome: str, summary: str, tmp_path: Path
 ) -> None:
     (path := tmp_path / "new.json").write_text(json.dumps(manifest))
-    answer = compute_headroom(simulator(tmp_path, HEALTHY), path)
+    answer = compute_headroom(simulator(tmp_path, [*HEALTHY, *LIMITS]), path)
     assert (answer.outcome, answer.summary[: len(summary)]) == (outcome, summary)
+
+
+@pytest.mark.parametrize(
+    "limits", [[quota(3), limit_range()], [quota(), limit_range(100)]], ids=["quota", "LimitRange"]
+)
+def test_leaving_out_what_refuses_a_new_workload_gives_no_yes(limits: list[Tree], tmp_path: Path) -> None:
+    (path := tmp_path / "new.json").write_text(json.dumps(workload("new", 2, cpu="1")))
+    assert compute_headroom(simulator(tmp_path, [*HEALTHY, *limits]), path).outcome == "fails"
+    answer = compute_headroom(
+        simulator(tmp_path, [*HEALTHY, *(each for each in limits if each in LIMITS)]), path
+    )
+    assert (answer.outcome, reasons(answer)) == ("unchecked", {"no-quotas"})
+    assert answer.summary == "10 replicas of deployment/new fit, but quotas could not be checked."
+
+
+@pytest.mark.parametrize(("replicas", "outcome"), [(1, "holds"), (3, "unchecked")])
+def test_a_scenario_needs_the_quotas_only_if_it_adds_pods(
+    replicas: int, outcome: str, tmp_path: Path
+) -> None:
+    steps = [{"at": 0, "scale": "deployment/web", "replicas": replicas}]
+    path = simulator(tmp_path, HEALTHY).save(
+        "scale", {"duration": 60, "steps": steps, "expect": [{"stepsComplete": True}]}
+    )
+    assert simulate(path).outcome == outcome
 
 
 def test_a_new_workload_may_get_the_sidecars_of_its_namespace(tmp_path: Path) -> None:
     (path := tmp_path / "new.json").write_text(json.dumps(workload("new")))
-    answer = compute_headroom(simulator(tmp_path, [*NODES, *deployment("web", ["a1"], sidecar=100)]), path)
+    answer = compute_headroom(
+        simulator(tmp_path, [*NODES, *LIMITS, *deployment("web", ["a1"], sidecar=100)]), path
+    )
     assert (answer.outcome, reasons(answer)) == ("unchecked", {"unlike-replacement"})
 
 
@@ -165,6 +195,6 @@ def test_replicas_that_share_a_disk_fit_only_on_its_node(tmp_path: Path) -> None
         "accessModes": ["ReadWriteOnce"],
         "csi": {"driver": "disk.example.com", "volumeHandle": "one"},
     }
-    objects = [*NODES, volume, claim, *deployment("db", ["b1"], **mounting("data"))]
+    objects = [*NODES, quota(), volume, claim, *deployment("db", ["b1"], **mounting("data"))]
     answer = compute_headroom(simulator(tmp_path, objects), "deployment/db")
     assert (answer.outcome, answer.summary) == ("holds", "7 more replicas of deployment/db fit.")

@@ -31,6 +31,7 @@ QUESTIONS: dict[str, Callable[[Simulator], SimulationAnswer]] = {
 }
 OMITTED_KINDS = (
     {"PodDisruptionBudget"},
+    {"ResourceQuota"},
     {"PersistentVolume"},
     {"PersistentVolume", "PersistentVolumeClaim"},
     {"ReplicaSet"},
@@ -72,6 +73,9 @@ class Generated:
             self.objects.append(
                 dumps.pod("bare", self._place("bare", 300, 1)[0], spec, {"labels": {"app": "bare"}})
             )
+
+        self.spare_pods = 0 if seed % 7 == 6 else 1000
+        self.objects.append(dumps.quota(sum(map(len, self.places.values())) + self.spare_pods))
 
     def _add_deployment(
         self, name: str, replicas: int, sidecar: int = 0, zone: str = "", tolerates: bool = False
@@ -136,6 +140,7 @@ def check_yes(question: str, cluster: Generated, answer: SimulationAnswer, trial
             f"{len(trials[0].nodes)} of {len(cluster.zones)} nodes hold all pods."
         )
     elif question == "fit":
+        assert cluster.spare_pods
         assert int(answer.rows[0][2]) == sum(
             cluster.free[each] // cluster.size["web"] for each in cluster.allowed["web"]
         )
