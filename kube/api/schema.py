@@ -187,7 +187,7 @@ def _all_type_keys() -> tuple[tuple[str, str], ...]:
     return tuple(found)
 
 
-@memoize(_CACHE_SIZE)
+@memoize(_CACHE_SIZE, keep=True)
 def _tsv_lines_for_package(package: str) -> str:
     """Returns the lines of ``fields.tsv`` for one package, each preceded by a newline."""
     text, start = _read_fields_tsv(), f"\n{package}\t"
@@ -195,7 +195,7 @@ def _tsv_lines_for_package(package: str) -> str:
     return text[first : text.find("\n", last + 1)] if first >= 0 else ""
 
 
-@memoize(_CACHE_SIZE)
+@memoize(_CACHE_SIZE, keep=True)
 def _read_field_rows_for_type(package: str, name: str) -> tuple[list[str], ...]:
     """Returns a type's lines in ``fields.tsv`` without the package and name columns, or an empty tuple for an
     unknown type.
@@ -223,7 +223,7 @@ def has_type_meta(package: str, name: str) -> bool:
     )
 
 
-@memoize(_CACHE_SIZE)
+@memoize(_CACHE_SIZE, keep=True)
 def fields_of(package: str, name: str) -> tuple[Field, ...]:
     """The fields of one type, with inlined structs flattened in place, without kind and apiVersion.
 
@@ -239,7 +239,7 @@ def fields_of(package: str, name: str) -> tuple[Field, ...]:
     return tuple(fields)
 
 
-@memoize(_CACHE_SIZE)
+@memoize(_CACHE_SIZE, keep=True)
 def protobuf_fields(package: str, name: str) -> tuple[Field, ...]:
     """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty name."""
     return tuple(

@@ -111,7 +111,6 @@ class _MemoCache(LruCache[Any, Any]):
         super().__init__(size, max_bytes, weigh)
         self._compute = compute
         self._locks = _create_lock_per_process()
-        _ALL_MEMO_CACHES[id(self)] = self
 
     def __missing__(self, key: Any) -> Any:
         result = self._compute(key)
@@ -128,13 +127,13 @@ class _MemoCache(LruCache[Any, Any]):
 
 
 def memoize(
-    size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any], int] | None = None
+    size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any], int] | None = None, *, keep: bool = False
 ) -> Callable[[F], F]:
     """A decorator that caches up to ``size`` results and ``max_bytes`` bytes. Only positional arguments are
     supported.
 
     By default, only the arguments count towards ``max_bytes``. If results can be large, pass ``weigh``, which
-    returns a result's size.
+    returns a result's size. With ``keep``, the results outlive a cluster, so they must hold none of its data.
     """
     weight = (
         _estimate_key_bytes if weigh is None else lambda key, result: estimate_size_bytes(key) + weigh(result)
@@ -142,10 +141,11 @@ def memoize(
 
     def decorate(function: F) -> F:
         code = getattr(function, "__code__", None)
-        if code is not None and code.co_argcount - hasattr(function, "__self__") == 1:
-            return cast("F", _MemoCache(function, size, max_bytes, weight).__getitem__)
-        results = _MemoCache(lambda arguments: function(*arguments), size, max_bytes, weight)
-        return cast("F", lambda *arguments: results[arguments])
+        is_unary = code is not None and code.co_argcount - hasattr(function, "__self__") == 1
+        results = _MemoCache(function if is_unary else lambda each: function(*each), size, max_bytes, weight)
+        if not keep:
+            _ALL_MEMO_CACHES[id(results)] = results
+        return cast("F", results.__getitem__ if is_unary else lambda *arguments: results[arguments])
 
     return decorate
 
@@ -193,7 +193,7 @@ def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values]
 
 
 def clear_memoized_caches() -> None:
-    """Clears all memoization caches. A cluster calls this on shutdown so that its data is freed."""
+    """Clears the memoization caches without ``keep``. A cluster calls this on shutdown so that its data is freed."""
     for reference in _ALL_MEMO_CACHES.valuerefs():
         if (cache := reference()) is not None:
             cache.clear()

@@ -3,10 +3,17 @@ awaited.
 """
 
 import inspect
+from types import FunctionType, MethodType
+from typing import Final
+
+_ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
 def require_non_async_function(what: str, function: object) -> None:
     """Raises TypeError if ``function`` is async. ``what`` is the argument's name for the error message."""
+    plain = function.__func__ if isinstance(function, MethodType) else function
+    if isinstance(plain, FunctionType) and not plain.__dict__ and not plain.__code__.co_flags & _ASYNC_FLAGS:
+        return  # a cluster registers hundreds of callbacks, and inspect is slow
     is_object = callable(function) and not isinstance(function, type)
     forms = (function, type(function).__call__) if is_object else ()
     if any(inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(each) for each in forms):

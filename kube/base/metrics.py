@@ -159,9 +159,9 @@ class MetricFamily(Generic[C]):
         return child
 
     def _add_series_within_limit(self, values: Labels, child: C) -> None:
-        if self._bytes + _series_size(values) <= MAX_FAMILY_BYTES:
+        if (total := self._bytes + _series_size(values)) <= MAX_FAMILY_BYTES:
             self._children[values] = child
-            self._bytes += _series_size(values)
+            self._bytes = total
         elif not self._has_warned:
             self._has_warned = True
             get_logger(__name__).warning(

@@ -193,7 +193,7 @@ class FieldMatcher:
         )
 
 
-@memoize(512)
+@memoize(512, keep=True)
 def disabled_field_matcher(kind: type, features: EnabledFeatureGates) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
     # If ContainerRestartRules is off, Kubernetes 1.34 and later drop a container's restartPolicy. Kubernetes

@@ -13,6 +13,9 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
+from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.serializer import encode
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
 from kube.apiserver.authorization.interface import Authorizer
@@ -27,6 +30,7 @@ from kube.apiserver.registry.metadata import with_namespace, without_duplicate_o
 from kube.apiserver.registry.rest import Registry, Result
 from kube.apiserver.storage.interface import EventSink, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
+from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.on_demand import LazyModule
@@ -43,6 +47,12 @@ MIN_WATCH_SECONDS: Final = 1800.0
 """Upstream's --min-request-timeout. A watch without timeoutSeconds lasts one to two times this long."""
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
+
+
+@memoize(8, keep=True)
+def _get_prepared_default_objects(_: EnabledFeatureGates) -> dict[tuple[bytes, str], Any]:
+    """Returns the default objects with their defaults and managed fields, which are the same in every cluster."""
+    return {}
 
 
 class VerbDispatcher:
@@ -149,7 +159,12 @@ class VerbDispatcher:
         ctx = self._build_context(request, user, [], field_manager, None)
         target = self._get_served_resource_context(resource, "")
         try:
-            await target.rest.add(ctx, await target.set_defaults_and_managed_fields(ctx, None, obj))
+            known, key = _get_prepared_default_objects(self._features), (encode(obj), field_manager)
+            if key not in known:
+                known[key] = await target.set_defaults_and_managed_fields(ctx, None, obj)
+            time = time_from_unix_seconds(ctx.now)
+            entries = tuple(replace(each, time=time) for each in known[key].metadata.managed_fields)
+            await target.rest.add(ctx, with_metadata(known[key], "managed_fields", entries))
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
 
