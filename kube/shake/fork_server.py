@@ -27,9 +27,10 @@ from kube.base.tasks import TaskOwner
 from kube.shake.core.capacity import ResourceUsage
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer
-from kube.shake.isolation import Destination, IsolatedNetwork
 
-assert sys.platform == "linux"
+assert sys.platform == "linux", "only Linux has namespaces"
+
+from kube.shake.isolation import Destination, IsolatedNetwork  # noqa: E402  # must follow the platform check
 
 _PR_SET_CHILD_SUBREAPER: Final = 36
 _GC_THRESHOLD: Final = 50_000

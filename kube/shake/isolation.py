@@ -24,7 +24,7 @@ import dns.rcode
 
 from kube.actors.network.dns import parse_upstream_dns_servers
 
-assert sys.platform == "linux"
+assert sys.platform == "linux", "only Linux has namespaces"
 
 _CLONE_NEWNET, _CLONE_NEWUSER = 0x4000_0000, 0x1000_0000
 _SIOCSIFFLAGS, _IFF_UP, _LOOPBACK_INDEX = 0x8914, 1, 1

@@ -103,7 +103,7 @@ class _OperatorPodProcess(SubprocessProgram):
             self._launch.command(words),
             folder,
             kubeconfig.load(pod.environment["KUBECONFIG"]),
-            pod.environment,
+            {"HOSTNAME": pod.name, **pod.environment},  # some operators find their own pod by it
             prefix=network.build_command_prefix(folder, pod.namespace) if network else (),
         )
         self._network, self._host_port = network, pod.port

@@ -91,8 +91,6 @@ class _ThreadMonitor:
 
     def has_runnable(self, pid: int) -> bool:
         """Returns whether a thread is runnable or waits for the disk. Always False on systems other than Linux."""
-        if sys.platform != "linux":
-            return False
         if (times := [*map(_read_cpu_time, self._pids)]) != self._cpu_times or self._pids[:1] != [pid]:
             self._cpu_times, self._pids, self._stat_files = times, [pid], []
             for each in self._pids:  # the list grows during the loop
@@ -108,9 +106,9 @@ class _ThreadMonitor:
 
 
 def _read_cpu_time(pid: int) -> int:
-    assert sys.platform == "linux"
-    with suppress(OSError):
-        return time.clock_gettime_ns(~pid << 3 | 2)  # the ID that clock_getcpuclockid(3) returns
+    if sys.platform == "linux":
+        with suppress(OSError):
+            return time.clock_gettime_ns(~pid << 3 | 2)  # the ID that clock_getcpuclockid(3) returns
     return -1
 
 

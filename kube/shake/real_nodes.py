@@ -32,7 +32,7 @@ class NodeNetworkAccess:
 
     @classmethod
     async def open(cls, cluster: Cluster) -> "NodeNetworkAccess | None":
-        """Returns None if all nodes are simulated, as they may be with the runtime ``auto``."""
+        """Returns None if there is no real node."""
         node = next((each for each in cluster.nodes.values() if isinstance(each, ContainerNode)), None)
         if node is None:
             return None

@@ -24,7 +24,7 @@ from kube.shake.core.backoff import describe_failing_reconciles
 from kube.shake.core.baseline import judge_baseline_run
 from kube.shake.core.capacity import count_unmeasured_jobs
 from kube.shake.core.connections import describe_unreachable_addresses
-from kube.shake.core.differences import Difference
+from kube.shake.core.differences import Difference, DifferenceKey
 from kube.shake.core.judge import find_differences
 from kube.shake.core.masks import ELECTION_PATTERNS, VolatileFieldMasks
 from kube.shake.core.names import GeneratedNameNormalizer
@@ -63,7 +63,10 @@ from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.trial import list_cluster_ip_ranges, new_setup_cluster, run_cluster
 
 if TYPE_CHECKING:
-    from kube.shake.workers import WorkerPool
+    if sys.platform == "linux":
+        from kube.shake.workers import WorkerPool
+    else:
+        WorkerPool = Any
 
 _DISPATCH_SECONDS: Final = 0.05
 _NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
@@ -98,8 +101,6 @@ class FaultTrialRunner:
         on_baseline_error: Callable[[Difference], None] = lambda _: None,
     ) -> None:
         self.result = ShakeResult(min_coverage=settings.min_coverage)
-        if settings.has_real_nodes:
-            settings = replace(settings, ignore=[*settings.ignore, *ELECTION_PATTERNS])
         self._settings = settings
         self._on_progress = on_progress
         self._on_baseline_error = on_baseline_error
@@ -116,6 +117,7 @@ class FaultTrialRunner:
         self._evaluator = self._new_evaluator(())
         self._run_seconds = 0.0
         self._baseline_findings: dict[PlannedFault, Finding] = {}
+        self._announced: set[DifferenceKey] = set()
 
     @property
     def _jobs(self) -> int:
@@ -182,6 +184,8 @@ class FaultTrialRunner:
             for difference in found:
                 if all(each.key != difference.key for each in finding.differences):
                     finding.differences.append(difference)
+                if difference.key not in self._announced:
+                    self._announced.add(difference.key)
                     self._on_baseline_error(difference)
 
     def _record_baseline_outcome(self, fault: PlannedFault) -> None:
@@ -404,6 +408,14 @@ class FaultTrialRunner:
     @asynccontextmanager
     async def _prepare(self) -> AsyncIterator[None]:
         """Prepares the snapshot, and keeps the worker processes available inside the block."""
+        if self._settings.cluster.get("runtime") == "auto":
+            from kube.cri.runtimes import choose_runtime  # noqa: PLC0415  # lazy import: rarely needed
+
+            name, reason = await choose_runtime("auto", None)
+            self._settings = replace(self._settings, cluster={**self._settings.cluster, "runtime": name})
+            self.result.notes.append(f"The runtime is {name}: {reason}")
+        if self._settings.has_real_nodes:
+            self._settings = replace(self._settings, ignore=[*self._settings.ignore, *ELECTION_PATTERNS])
         if not self._is_serial and not callable(self._settings.operator):
             if obstacle := self._find_obstacle_to_workers():
                 self.result.notes.append(f"The trials share one process and its ports, because {obstacle}.")
@@ -528,9 +540,10 @@ class FaultTrialRunner:
         work = partial(self._executor.execute, fault, is_patient=is_patient, number=number)
         if self._workers is None:
             return await work(self._judge_baseline_run)
-        return await self._workers.run(
+        execution: Execution = await self._workers.run(
             work, self._judge_baseline_run, self._cluster_ranges, is_first=not self._baseline_runs
         )
+        return execution
 
     async def _run_without_faults(
         self, *, is_patient: bool, number: int = 0

@@ -18,11 +18,12 @@ from kube.base.logging import ROOT
 from kube.shake.core.capacity import CapacityEstimator
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer
-from kube.shake.fork_server import Job, NamespaceError, Reply, encode_message
-from kube.shake.isolation import Destination, is_reachable_from_host
 from kube.shake.settings import ShakeSetupError
 
-assert sys.platform == "linux"
+assert sys.platform == "linux", "only Linux has namespaces"
+
+from kube.shake.fork_server import Job, NamespaceError, Reply, encode_message  # noqa: E402  # must follow the platform check
+from kube.shake.isolation import Destination, is_reachable_from_host  # noqa: E402  # must follow the platform check
 
 _SERVER_CODE: Final = (
     "import sys; sys.path[:] = sys.argv[3:]; from kube.shake.fork_server import serve; "

@@ -54,6 +54,7 @@ def call(method, path, body=None):
     server.request(method, path, body and json.dumps(body), {"Authorization": f"Bearer {token}", "Content-Type": "application/json"})
     return server.getresponse()
 
+assert os.environ["HOSTNAME"].startswith("manager-")
 namespace = os.environ["WATCH_NAMESPACE"]
 for line in call("GET", f"/apis/example.com/v1/namespaces/{namespace}/sites?watch=true"):
     name = json.loads(line)["object"]["metadata"]["name"]
