@@ -105,7 +105,14 @@ def plan_faults(
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
     # Faults at a write's first occurrence come before faults at its repeats (``#2``, ``#3``).
     faults.sort(key=lambda fault: (int(fault.target.partition("#")[2] or 1), ranks[0][fault]))
+    # Writes that differ only in the object's name often come from the same code, so one of them goes ahead.
+    leading = {*{(each.action, _strip_object_name(each)): each for each in reversed(faults)}.values()}
+    faults.sort(key=lambda fault: fault not in leading)
     return FaultTrialPlan(tuple(faults), dict(+left_out))
+
+
+def _strip_object_name(fault: PlannedFault) -> str:
+    return fault.target if fault.action in (*READ_ACTIONS, "hold") else fault.target.rpartition(" ")[0]
 
 
 def interleave_fault_kinds(faults: Iterable[PlannedFault]) -> tuple[PlannedFault, ...]:

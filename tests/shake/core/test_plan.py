@@ -54,6 +54,14 @@ def test_the_kinds_take_turns_and_repeated_writes_come_last() -> None:
     ]
 
 
+def test_a_write_to_another_kind_comes_before_the_same_write_to_another_object() -> None:
+    writes = tuple(write(f"operator patch {each}") for each in ("Namespace a", "Namespace b", "Secret a"))
+    faults, _ = planned(RecordedRun(writes=writes))
+    assert [each for each in faults if each.startswith("fail:")] == [
+        f"fail:patch {each}" for each in ("Namespace a", "Secret a", "Namespace b")
+    ]
+
+
 def test_trials_that_cannot_matter_are_counted() -> None:
     writes = (
         write("test create Site a"),
