@@ -66,7 +66,7 @@ DATA: Final = (
 OWNERS: Final = {
     "informers": (
         "kube.actors.informer",
-        "kube.client.cache.informer",
+        "kube.client.cache.shared_informer",
         "kube.client.cache.reflector",
         "kube.client.cache.store",
     ),

@@ -16,11 +16,11 @@ from kube.api.resources import Resource, ResourceTable
 from kube.base.callbacks import require_non_async_function
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
-from kube.client.cache.informer import Listener, SharedInformer
 from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.cache.reflector import Reflector
+from kube.client.cache.shared_informer import Listener, SharedInformer
 from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import Kind, T, is_user_class, resolve_resource

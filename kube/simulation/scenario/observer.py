@@ -12,9 +12,9 @@ from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
-from kube.client.cache.informer import SharedInformer
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.lister import Lister
+from kube.client.cache.shared_informer import SharedInformer
 from kube.cluster.cluster import Cluster
 from kube.simulation.scenario.measuring.availability import CONTROLLERS, WorkloadAvailabilityStats
 from kube.simulation.scenario.measuring.collector import (
