@@ -125,6 +125,8 @@ class Parser(argparse.ArgumentParser):
         self.option("--runs", default, "number of runs")
 
     def error(self, message: str) -> Any:
+        if "--scheduler-config" in message:
+            message += ". To compare scheduler configurations, use kube simulate --scheduler-config."
         self.exit(2, f"Error: {message}\nTry '{self.prog} --help' for help.\n")
 
 

@@ -7,17 +7,30 @@ be secret.
 
 import inspect
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
-from functools import cache, wraps
+from functools import cache, partial, update_wrapper, wraps
 from numbers import Integral, Real
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, Concatenate, Final, Literal, ParamSpec, TypeVar, Union, get_args, get_origin
+from typing import (
+    Any,
+    Concatenate,
+    Final,
+    Literal,
+    NoReturn,
+    ParamSpec,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+)
 
 P = ParamSpec("P")
 C = TypeVar("C", bound=type)
+F = TypeVar("F", bound=Callable[..., None])
 Conversions = Mapping[str, Callable[[Any], Any]]
 """Maps argument names to converters for values of the wrong type. A converter rejects a value by raising
 TypeError or ValueError.
@@ -38,17 +51,81 @@ _TYPE_DESCRIPTIONS: Final[Mapping[Any, str]] = {
 _ARGUMENT_ALIASES: Final = {
     "ignore_not_found": "missing_ok",
     "labels": "label_selector",
+    "port": "listen",
     "selector": "label_selector",
     "timeout_seconds": "timeout",
+    "version": "kubernetes_version",
 }
 """Maps argument names used by other clients to the names used here."""
+_ALL_NAMESPACES_HINT: Final = "leave it out, because a call without a namespace covers all of them"
+_NODE_SIZE_HINT: Final = 'pass KubeletConfig(node_name="big", capacity={"cpu": "8", "memory": "32Gi"})'
+_ARGUMENT_HINTS: Final = {
+    ("Client.delete", "wait"): "call wait_for_deletion afterwards",
+    ("Client.list", "all_namespaces"): _ALL_NAMESPACES_HINT,
+    ("Client.watch", "all_namespaces"): _ALL_NAMESPACES_HINT,
+    ("Cluster.add_node", "cpu"): _NODE_SIZE_HINT,
+    ("Cluster.add_node", "memory"): _NODE_SIZE_HINT,
+}
+"""What to do instead of passing an argument that has no counterpart here."""
+_MIN_TYPO_SIMILARITY: Final = 0.8
+"""Below this ratio, two names only look alike, such as table and scale."""
+
+
+def find_misspelled_name(name: str, known: Iterable[str]) -> str:
+    """Returns the known name of which ``name`` is a typo, or an empty string."""
+    return "".join(get_close_matches(name, known, 1, _MIN_TYPO_SIMILARITY))
 
 
 def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> TypeError:
-    """Returns the TypeError for an unknown keyword argument, suggesting the closest known one."""
-    near = get_close_matches(_ARGUMENT_ALIASES.get(name, name), known, 1)
-    hint = f"did you mean {near[0]}?" if near else f"it takes {', '.join(known)}"
+    """Returns the TypeError for an unknown keyword argument, with the spelling that works if there is one."""
+    near = alias if (alias := _ARGUMENT_ALIASES.get(name)) in known else find_misspelled_name(name, known)
+    hint = _ARGUMENT_HINTS.get((owner, name)) or (
+        f"did you mean {near}?" if near else f"it takes {', '.join(known)}"
+    )
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
+
+
+def explain_unknown_arguments(constructor: F) -> F:
+    """A decorator for ``__init__`` that raises ``unknown_argument_error`` instead of Python's own."""
+    known = list(inspect.signature(constructor).parameters)[1:]
+
+    @wraps(constructor)
+    def wrapper(self: object, /, *arguments: Any, **keywords: Any) -> None:
+        __tracebackhide__ = True
+        for name in keywords.keys() - known:
+            raise unknown_argument_error(type(self).__name__, name, known)
+        constructor(self, *arguments, **keywords)
+
+    return cast("F", wrapper)
+
+
+class _UncalledMethod(partial[Any]):
+    """A bound method that refuses to be used as a path or a string."""
+
+    hint = ""
+
+    def __repr__(self) -> str:
+        return f"<method: {self.hint}>"
+
+    def __fspath__(self) -> NoReturn:
+        raise TypeError(self.hint)
+
+    __str__ = __fspath__
+
+
+def reject_use_as_path(cls: type, name: str, hint: str) -> None:
+    """Makes a method of ``cls`` raise TypeError with ``hint`` if it is mistaken for an attribute that holds a path."""
+    method = getattr(cls, name)
+
+    class Descriptor:
+        def __get__(self, instance: object, _: type | None = None) -> Any:
+            if instance is None:
+                return method
+            bound = update_wrapper(_UncalledMethod(method, instance), method.__get__(instance))
+            vars(bound)["hint"] = hint
+            return bound
+
+    setattr(cls, name, Descriptor())
 
 
 def with_signature_of(

@@ -5,7 +5,7 @@ Source: k8s.io/apimachinery/pkg/watch. On the wire an event is `meta.v1.WatchEve
 
 from __future__ import annotations
 
-from typing import Any, Final, Generic, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, NoReturn, TypeVar
 
 import msgspec
 
@@ -40,6 +40,11 @@ class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
     """The object after the change, or its last state if it was deleted."""
     cause: Cause | None = None
     """The trigger of this change, for tracing, or None if it is unknown."""
+
+    if not TYPE_CHECKING:  # hide this method, or type checkers would allow iteration
+
+        def __iter__(self) -> NoReturn:
+            raise TypeError("a watch yields events, not pairs: use event.type and event.object")
 
 
 AnyWatchEvent = WatchEvent[Any]

@@ -19,6 +19,11 @@ _COMMON_TYPE_MODULES: Final = (
     "kube.api.types.apps_v1",
 )
 """The modules that define the most common types that are nested in API objects, such as ObjectMeta and Container."""
+_ATTRIBUTE_HINTS: Final = {
+    "kube.on": "to call a function for each object, use kube.Controller(kind, function)"
+}
+_TYPE_MODULE_GUESSES: Final = ("kube.models", "kube.objects", "kube.resources")
+"""Where other clients have their API types."""
 
 
 def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:
@@ -30,7 +35,8 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
 
     def get_attribute(name: str) -> Any:
         if name not in origins:
-            raise AttributeError(f"module {package!r} has no attribute {name!r}")
+            hint = _ATTRIBUTE_HINTS.get(f"{package}.{name}")
+            raise AttributeError(f"module {package!r} has no attribute {name!r}{f': {hint}' if hint else ''}")
         module, _, original = origins[name].partition(":")
         return getattr(import_module(module), original or name)
 
@@ -48,8 +54,17 @@ class ImportSuggestionFinder:
     @staticmethod
     def find_spec(full_name: str, _path: object, _target: object = None, /) -> None:
         package, _, name = full_name.rpartition(".")
-        if package in _PUBLIC_MODULES and name[:1].isupper() and (home := _find_exporting_module(name)):
-            raise ImportError(f"cannot import name {name!r} from {package!r}: use from {home} import {name}")
+        if full_name in _TYPE_MODULE_GUESSES:
+            raise ModuleNotFoundError(
+                f"No module named {full_name!r}: use from kube.api.types.core_v1 import Pod, and likewise for each API group",
+                name="kube.api.types",  # ``from kube import models`` would swallow an error with the name that it tried
+            )
+        if package in _PUBLIC_MODULES and name[:1].isupper():
+            for meant in (name, f"{name}Error"):
+                if home := _find_exporting_module(meant):
+                    raise ImportError(
+                        f"cannot import name {name!r} from {package!r}: use from {home} import {meant}"
+                    )
 
 
 def _find_exporting_module(name: str) -> str:

@@ -99,6 +99,14 @@ class NamedCluster:
         if self._lock is None:
             yield
             return
+        self.write_info(facts)
+        try:
+            yield
+        finally:
+            self.unregister()
+
+    def write_info(self, facts: Facts) -> None:
+        """Raises CommandError."""
         new = self.directory / SPARE_FILE
         try:
             overwrite_owner_only_file(new, json.dumps({**facts, "process": unique_process_id()}).encode())
@@ -107,10 +115,6 @@ class NamedCluster:
             raise CommandError(
                 f"cannot write {new}: {error.strerror}; with --kubeconfig FILE the cluster needs no name"
             ) from None
-        try:
-            yield
-        finally:
-            self.unregister()
 
     def unregister(self) -> None:
         """Remove the cluster of this name from ``kube list``."""

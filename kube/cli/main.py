@@ -8,12 +8,15 @@ from collections.abc import Mapping
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from kube.base.version import VERSION
 from kube.cli.flags.text import require_utf8_arguments
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
 
 COMMANDS: Final = {
     "up": ("kube.cli.up.command", "Run a cluster, in the foreground unless --detach is given."),
@@ -27,53 +30,59 @@ COMMANDS: Final = {
         "kube.cli.token.command",
         "Print a running cluster's address and a token, for curl and browsers.",
     ),
+    "dashboard": ("kube.cli.dashboard", "Print the link to a running cluster's dashboard."),
     "why": ("kube.cli.why.command", "Explain why a pod is on its node, or why it is not running."),
-    "simulate": (
-        "kube.cli.simulate.command",
-        "Run a scenario in virtual time, and report what happened to its pods.",
-    ),
+    "doctor": ("kube.cli.doctor", "Test each container runtime on this machine, and suggest fixes."),
+    "version": ("kube.cli.version", "Print the version of this program and its Kubernetes version."),
+    "init": ("kube.cli.init", "Write a small project: an operator, a web application or what-if scenarios."),
+    "crd": ("kube.cli.crd", "Print the CRDs of CustomResource classes as YAML."),
     "envtest": (
         "kube.cli.envtest.command",
         "Print a directory that replaces envtest's etcd and kube-apiserver.",
     ),
     "kind": ("kube.cli.kind.command", "Print a directory with a program that replaces kind."),
+    "shake": (
+        "kube.cli.shake.command",
+        "Find an operator's bugs by running its test with one fault at a time.",
+    ),
     "fault": ("kube.cli.testbench", "Inject faults into requests and watches, for tests."),
     "requests": ("kube.cli.testbench", "List what clients have done, or the role that they need."),
     "settled": ("kube.cli.testbench", "Wait until nothing writes to the cluster."),
     "advance": ("kube.cli.testbench", "Advance the cluster's clock, for tests."),
     "snapshot": ("kube.cli.testbench", "Save the cluster in a file for kube up --from."),
-    "shake": (
-        "kube.cli.shake.command",
-        "Find an operator's bugs by running its test with one fault at a time.",
+    "simulate": (
+        "kube.cli.simulate.command",
+        "Run a scenario in virtual time, and report what happened to its pods.",
     ),
-    "init": ("kube.cli.init", "Write a small project: an operator, a web application or what-if scenarios."),
-    "crd": ("kube.cli.crd", "Print the CRDs of CustomResource classes as YAML."),
-    "doctor": ("kube.cli.doctor", "Test each container runtime on this machine, and suggest fixes."),
-    "version": ("kube.cli.version", "Print the version of this program and its Kubernetes version."),
     "bench": (
         "kube.cli.bench",
         "Run benchmarks, optionally against Kubernetes too, and compare their results.",
     ),
+    "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),
+    "token": (
+        "kube.cli.token.command",
+        "Create, list and delete the tokens that machines use to join a cluster.",
+    ),
+    "join": ("kube.cli.join.command", "Make this machine a node of a cluster that runs elsewhere."),
+    "store": ("kube.cli.store", "Run and back up a standalone store."),
     "scheduler": ("kube.cli.components.scheduler", "Run a standalone scheduler against an API server."),
     "controller-manager": (
         "kube.cli.components.controller_manager",
         "Run a standalone controller manager against an API server.",
     ),
     "kubelet": ("kube.cli.components.kubelet", "Run a standalone node against an API server."),
-    "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),
     "proxy": ("kube.cli.components.proxy", "Run a standalone kube-proxy against an API server."),
-    "token": (
-        "kube.cli.token.command",
-        "Create, list and delete the tokens that machines use to join a cluster.",
-    ),
-    "join": ("kube.cli.join.command", "Make this machine a node of a cluster that runs elsewhere."),
-    "dns": (
-        "kube.cli.components.dns",
-        "Run a standalone cluster DNS server against an API server.",
-    ),
-    "store": ("kube.cli.store", "Run and back up a standalone store."),
+    "dns": ("kube.cli.components.dns", "Run a standalone cluster DNS server against an API server."),
 }
 """Maps each command to its module and one-line help, so that ``kube --help`` needs no imports."""
+_HEADINGS: Final = {
+    "up": "Run a cluster",
+    "init": "Write and test operators",
+    "simulate": "Simulate and measure",
+    "image": "Real nodes",
+    "store": "Standalone components",
+}
+"""Maps the first command of each section of ``kube --help`` to its heading."""
 
 
 def _import_interruptibly(name: str) -> ModuleType:
@@ -97,10 +106,13 @@ class LazyGroup(click.Group):
         self._table = table
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        if ctx.parent is None and args and args[0] not in (*self._table, *ctx.help_option_names, "--version"):
-            from kube.cli.kubectl import reject_kubectl_command  # noqa: PLC0415  # lazy import: only needed for unknown commands
+        if args[:1] == ["help"] and not ctx.resilient_parsing:
+            args = [*args[1:], "--help"]
+        known = (*self._table, *ctx.help_option_names, "--version")
+        if ctx.parent is None and args and args[0] not in known and not ctx.resilient_parsing:
+            from kube.cli.kubectl import reject_other_tools_command  # noqa: PLC0415  # lazy import: only needed for unknown commands
 
-            reject_kubectl_command(args)
+            reject_other_tools_command(args)
         return super().parse_args(ctx, args)
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002  # click's signature
@@ -114,8 +126,25 @@ class LazyGroup(click.Group):
         return require_utf8_arguments(command)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002  # click's signature
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, text) for name, (_, text) in self._table.items()])
+        sections: list[tuple[str, list[tuple[str, str]]]] = []
+        for name, (_, text) in self._table.items():
+            if not sections or (self._table is COMMANDS and name in _HEADINGS):
+                sections.append((_HEADINGS[name] if self._table is COMMANDS else "Commands", []))
+            sections[-1][1].append((name, text))
+        for heading, rows in sections:
+            with formatter.section(heading):
+                formatter.write_dl(rows)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list["CompletionItem"]:
+        """Completes the names from the table. click would import every command for its help."""
+        from click.shell_completion import CompletionItem  # noqa: PLC0415  # lazy import: only shells need it
+
+        names = [
+            CompletionItem(name, help=text)
+            for name, (_, text) in self._table.items()
+            if name.startswith(incomplete)
+        ]
+        return [*names, *click.Command.shell_complete(self, ctx, incomplete)]
 
 
 @click.group(
@@ -136,6 +165,10 @@ def main() -> None:
     try:
         kube.main(prog_name="kube", standalone_mode=False)
     except click.UsageError as error:
+        if isinstance(error, click.NoSuchOption) and error.option_name == "-d" and error.ctx is not None:
+            error.possibilities = [
+                each for option in error.ctx.command.params for each in option.opts if each == "--detach"
+            ]
         error.show()
         sys.exit(2)
     except click.ClickException as error:

@@ -98,6 +98,12 @@ def warn_of_str_in_secret_data(obj: Any) -> None:
         _warn_at_user_call_site(f"{why}: pass text in string_data, or bytes in data")
 
 
+def warn_of_wildcard_namespace(name: str) -> None:
+    _warn_at_user_call_site(
+        f"{name!r} is taken as the name of a namespace: leave out the namespace to get all of them"
+    )
+
+
 def warn_of_unknown_keys(obj: Any) -> None:
     """Warns if a dict nested in a typed object has keys that are not API fields. Such keys are dropped. They
     don't raise an error, because existing programs may rely on that.

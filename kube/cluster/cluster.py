@@ -9,8 +9,9 @@ import inspect
 from contextlib import AsyncExitStack
 from datetime import datetime
 from functools import cached_property
+from importlib import import_module
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, TypeVar, cast
 
 from kube.actors.elected import LeaderElectionSettings
 from kube.actors.node.kubelet import Kubelet as KubeletActor
@@ -19,7 +20,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node
-from kube.apimachinery.arguments import check_argument_types, with_signature_of
+from kube.apimachinery.arguments import check_argument_types, reject_use_as_path, with_signature_of
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
@@ -319,6 +320,21 @@ class Cluster:
     ) -> None:
         await self.stop()
 
+    if not TYPE_CHECKING:  # hide these methods, so that type checkers report the mistakes
+
+        def __enter__(self, *_: object) -> NoReturn:
+            raise TypeError(
+                "write async with Cluster(), or in synchronous code: with kube.testing.KubeServer()"
+            )
+
+        __exit__ = __enter__
+
+        def __getattr__(self, name: str) -> NoReturn:
+            is_clients = name[0] != "_" and hasattr(import_module("kube.sdk.client").Client, name)
+            raise AttributeError(
+                f"'Cluster' object has no attribute {name!r}{f': use .client.{name}' * is_clients}"
+            )
+
     async def wait(self) -> None:
         """Wait until the cluster has stopped. Raises the error that stopped it, if there was one."""
         await self.system.wait()
@@ -541,6 +557,13 @@ class Cluster:
 
     mend_node = repair_node
     """The name of ``repair_node`` in earlier releases."""
+
+
+reject_use_as_path(
+    Cluster,
+    "kubeconfig",
+    "Cluster.kubeconfig is a method: for a file, call kube.write_kubeconfig(path, cluster.kubeconfig())",
+)
 
 
 def _require_cluster_running(part: T | None) -> T:

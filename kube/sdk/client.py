@@ -7,7 +7,6 @@ import shlex
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from datetime import timedelta
-from difflib import get_close_matches
 from subprocess import CompletedProcess
 from typing import TYPE_CHECKING, Any, Final, Literal, Self, cast, overload
 
@@ -15,10 +14,11 @@ import msgspec
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.types.core_v1 import Event, EventSource, Pod, PodExecOptions, PodLogOptions
+from kube.api.types.core_v1 import Event, EventSource, Namespace, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
-from kube.apimachinery.arguments import check_argument_types
+from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
 from kube.apimachinery.durations import Span, parse_positive_duration
+from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -111,9 +111,13 @@ class Client(ObjectClient):
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
         def __getattr__(self, name: str) -> Any:
-            near = get_close_matches(name, [each for each in dir(type(self)) if each[0] != "_"], 1)
-            meant = _METHOD_SUGGESTIONS.get(name) or "".join(near)
-            raise AttributeError(f"'Client' object has no attribute {name!r}{meant and f': use {meant}'}")
+            near = find_misspelled_name(name, [each for each in dir(type(self)) if each[0] != "_"])
+            hint = (
+                f": use {_METHOD_SUGGESTIONS[name]}"
+                if name in _METHOD_SUGGESTIONS
+                else near and f": did you mean {near}?"
+            )
+            raise AttributeError(f"'Client' object has no attribute {name!r}{hint}")
 
     @classmethod
     def from_kubeconfig(
@@ -139,6 +143,8 @@ class Client(ObjectClient):
         listed = await super()._send_collection_request(
             verb, get_user_class(kind) or resource, namespace, options
         )
+        if not listed.items:
+            await self._warn_of_wildcard_namespace(namespace)
         items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
 
         def display(**_: object) -> dict[str, str]:
@@ -153,6 +159,14 @@ class Client(ObjectClient):
         # custom resource and the cluster's time, and as fields they would affect the equality of lists.
         vars(listed)["_repr_mimebundle_"] = display
         return listed
+
+    async def _warn_of_wildcard_namespace(self, namespace: str | None) -> None:
+        """Other clients have wildcards for all namespaces. Here they are ordinary names."""
+        if namespace in ("all", "*"):
+            try:
+                await self.get(Namespace, namespace)
+            except ApiError:
+                mistakes.warn_of_wildcard_namespace(namespace)
 
     async def learn_custom_resources(self) -> None:
         """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
@@ -220,6 +234,7 @@ class Client(ObjectClient):
             if self._is_closed:
                 raise ClientClosedError
             resource = await self.discover(kind)
+            await self._warn_of_wildcard_namespace(namespace)
             return Request(verb="watch", resource=resource, namespace=namespace or "", options=options)
 
         transport = self._get_transport_for(kind)

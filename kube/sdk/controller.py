@@ -17,7 +17,7 @@ from kube.actors.elected import (
     new_leader_election_identity,
 )
 from kube.actors.runtime.system import ActorSystem
-from kube.apimachinery.arguments import check_argument_types, identity_converter
+from kube.apimachinery.arguments import check_argument_types, explain_unknown_arguments, identity_converter
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
@@ -58,6 +58,7 @@ class Controller(Generic[T]):
     ``name`` is used in logs, Events and metrics, and by ``apply``.
     """
 
+    @explain_unknown_arguments
     def __init__(
         self,
         kind: Kind[T],

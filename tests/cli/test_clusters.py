@@ -68,6 +68,16 @@ def kill(pid: int) -> None:
         time.sleep(0.01)
 
 
+def test_a_running_cluster_serves_its_dashboard_on_request(run: Run) -> None:
+    up(run, "--port", "0", "--name", "dev")
+    first, second = run("dashboard"), run("dashboard", "--name", "dev")
+    assert first.stdout == second.stdout, first.stderr
+    with urlopen(first.stdout.removeprefix("Open: ").strip()) as page:
+        assert b"<html" in page.read()
+    assert run("down", "dev").returncode == 0
+    assert listed(run) == {}
+
+
 @pytest.mark.long
 def test_two_clusters_have_their_own_names_and_kubeconfigs(run: Run, tmp_path: Path) -> None:
     first, second = up(run, "--port", "0"), up(run, "--port", "0", "--dashboard")

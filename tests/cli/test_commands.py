@@ -63,6 +63,7 @@ def test_help_names_every_command(tmp_path: Path) -> None:
         pytest.param(["up", "--replicas", "2"], "'2' is not one of '1', '3', '5'", id="even replicas"),
         pytest.param(["up", "--port", "70000"], "70000 is not in the range", id="port out of range"),
         pytest.param(["up", "--nodes", "many"], "'many' is not a valid integer", id="nodes no number"),
+        pytest.param(["up", "-d"], "--detach", id="short option of other tools"),
         pytest.param(["dwn"], "No such command", id="unknown command"),
         pytest.param(["kubelet"], "Missing option", id="missing option"),
         pytest.param(["scheduler"], "Missing option '--kubeconfig'", id="no API server"),

@@ -45,3 +45,38 @@ def test_the_line_names_the_running_cluster() -> None:
 def test_other_mistakes_are_not_blamed_on_kubectl() -> None:
     assert answer("create", "cluster") == ["Error: create cluster is a command of kind. Here it is: kube up"]
     assert "No such command" in answer("tokn", "create")[-1]
+
+
+@pytest.mark.parametrize(
+    ("guess", "hint"),
+    [
+        ("start", "use kube up"),
+        ("status", "use kube list"),
+        ("watch pods", "kubectl get KIND --watch"),
+        ("kubectl get nodes", "  kubectl get nodes"),
+        ("node add", "kube up --nodes 5"),
+        ("run operator.py", "  python operator.py"),
+        ("completion bash", "_KUBE_COMPLETE=bash_source kube"),
+        ("dashboard", "kube up --dashboard"),
+    ],
+)
+def test_a_command_of_a_similar_tool_names_its_replacement(guess: str, hint: str) -> None:
+    assert hint in "\n".join(answer(*guess.split()))
+
+
+@pytest.mark.parametrize("command", [[], ["list"]])
+def test_help_is_a_command_too(command: list[str]) -> None:
+    shown = CliRunner().invoke(kube, ["help", *command])
+    assert (shown.exit_code, shown.output) == (0, CliRunner().invoke(kube, [*command, "--help"]).output)
+
+
+def test_the_help_begins_with_up_and_ends_with_the_standalone_components() -> None:
+    sections = CliRunner().invoke(kube, ["--help"]).output.split("\n\n")
+    assert sections[3].startswith("Run a cluster:\n  up ")
+    assert sections[-2].startswith("Standalone components:")
+
+
+@pytest.mark.parametrize(("line", "offered"), [("kube da", "dashboard"), ("kube list --ou", "--output")])
+def test_a_shell_completes_commands_and_options(line: str, offered: str) -> None:
+    shell = {"_KUBE_COMPLETE": "bash_complete", "COMP_WORDS": line, "COMP_CWORD": str(line.count(" "))}
+    assert CliRunner().invoke(kube, env=shell).output.split() == [f"plain,{offered}"]

@@ -360,6 +360,7 @@ ROWS: dict[str, Row | str] = {
     "list": commands("list -o json"),
     "kubeconfig": commands("kubeconfig"),
     "env": commands("env"),
+    "dashboard": "it prints only a link; the row for up reads the page",
     "token create": commands("token create", "token list"),
     "token list": "see token create",
     "token delete": lambda machine: machine.run("token", "delete", f"abcdef.{CANARY}", status=1),

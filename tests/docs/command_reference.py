@@ -19,6 +19,13 @@ This page is generated from the code. The command is installed as `kube`, and as
 | replace envtest or kind | [`kube envtest`](#kube-envtest), [`kube kind`](#kube-kind) |
 | find an operator's bugs | [`kube shake`](#kube-shake) |
 | ask what would happen to a cluster | [`kube simulate`](#kube-simulate) |
+
+`kube help COMMAND` shows the same text in a terminal. For completion with the Tab key, add a line to your shell's startup file:
+
+| Shell | Line |
+|---|---|
+| bash | `eval "$(_KUBE_COMPLETE=bash_source kube)"` |
+| zsh | `eval "$(_KUBE_COMPLETE=zsh_source kube)"` |
 """
 
 

@@ -34,6 +34,7 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
         assert "kube/py.typed" in archive.namelist()
         assert {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name} == {
             "kube",
+            "kube_actors.py",
             "pytest_kube_actors.py",
         }
     install = ("install", "--no-compile", "--constraint", REPOSITORY / "constraints.txt", wheel, "pytest")

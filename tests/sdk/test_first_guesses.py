@@ -64,6 +64,25 @@ WRONG = {
     "kube.Cluster(node=3)": "did you mean nodes?",
     "from kube import Pod": "use from kube.api.types.core_v1 import Pod",
     "from kube import ObjectMeta": "use from kube.apimachinery.meta.v1 import ObjectMeta",
+    "from kube import NotFound": "use from kube import NotFoundError",
+    "from kube.models import Pod": "use from kube.api.types.core_v1 import Pod",
+    "from kube import models": "use from kube.api.types.core_v1 import Pod",
+    "import kube.base.distribution_name": "write import kube",
+    "kube.on.create('configmaps')": "use kube.Controller(",
+    "kube.Cluster(port=0)": "did you mean listen?",
+    "kube.Cluster(version='1.34')": "did you mean kubernetes_version?",
+    "kube.Cluster().__enter__()": "async with Cluster(), or in synchronous code: with kube.testing.KubeServer()",
+    "kube.Controller('pods', print, namespace='a')": "did you mean namespaces?",
+    "open(cluster.kubeconfig)": "kube.write_kubeconfig(path, cluster.kubeconfig())",
+    "f'--kubeconfig={cluster.kubeconfig}'": "Cluster.kubeconfig is a method",
+    "await cluster.apply(pod)": "use .client.apply",
+    "await cluster.add_node('big', cpu='8')": "pass KubeletConfig(",
+    "await c.list('pods', all_namespaces=True)": "leave it out",
+    "await c.list('pods', namespace='all')": "leave out the namespace",
+    "await c.watch('pods', namespace='all').start()": "leave out the namespace",
+    "await c.delete('deployment', 'web', wait=True)": "call wait_for_deletion",
+    "[each async for _, each in c.watch('pods')]": "use event.type and event.object",
+    "c.delte": "did you mean delete?",
     "from kube import KubeServer": "use from kube.testing import KubeServer",
 }
 
@@ -77,6 +96,18 @@ async def test_a_wrong_guess_names_the_right_spelling(cluster, c):
         with pytest.raises(Exception, match=re.escape(hint)):
             await names["guess"]()
     assert not hasattr(kube, "Pod")
+
+
+@on_virtual_time
+async def test_a_method_that_only_looks_alike_is_not_suggested(cluster, c):
+    with pytest.raises(AttributeError, match=r"no attribute 'table'$"):
+        _ = c.table
+
+
+@on_virtual_time
+async def test_a_namespace_that_is_named_all_gives_no_warning(cluster, c):
+    await c.create(manifest("v1", "Namespace", "all"))
+    assert not await c.list("pods", namespace="all")
 
 
 def test_every_kind_has_the_hints_and_completion_does_not_offer_them():

@@ -4,9 +4,10 @@ import asyncio
 import errno
 import gc
 import os
+import signal
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AsyncExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,6 +17,7 @@ from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
 from kube.base.private_files import is_disk_full_error
 from kube.cli.clusters import HOME_KUBECONFIG, Facts, NamedCluster
+from kube.cli.dashboard import SIGNAL_KEY
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
@@ -65,7 +67,12 @@ async def run_cluster_until_stopped(
             from kube.cli.up.live import show_status_line  # noqa: PLC0415  # lazy import: only terminals need rich
 
             beside.append(show_status_line(running))
-        with cluster.publish_in_cluster_list(facts):
+        published = dict(facts)
+        if sys.platform != "win32" and page is None and cluster.is_name_reserved:
+            wanted, published[SIGNAL_KEY] = asyncio.Event(), int(signal.SIGUSR1)
+            asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, wanted.set)
+            beside.append(_serve_dashboard_on_request(running, wanted, cluster, published))
+        with cluster.publish_in_cluster_list(published):
             with _ignore_full_disk():
                 print_ready_message(facts, path, as_json=as_json)
             await run_until_stopped(stopped, running.wait(), *beside)
@@ -126,6 +133,23 @@ async def _start_dashboard(running: Cluster) -> "Dashboard":
     except ListenError as error:
         raise CommandError(f"the dashboard {error}") from None
     return page
+
+
+async def _serve_dashboard_on_request(
+    running: Cluster, wanted: asyncio.Event, cluster: NamedCluster, facts: Facts
+) -> None:
+    """Starts the dashboard when ``kube dashboard`` asks for it. A failure leaves the cluster running."""
+    while True:
+        await wanted.wait()
+        wanted.clear()
+        try:
+            async with AsyncExitStack() as parts:
+                page = await _start_dashboard(running)
+                parts.push_async_callback(page.stop)
+                cluster.write_info({**facts, "dashboard": page.link})
+                await asyncio.Event().wait()
+        except CommandError as error:
+            get_logger(__name__).warning("dashboard not started", error=error.message)
 
 
 async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, path: Path) -> None:

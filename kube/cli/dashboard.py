@@ -1,0 +1,51 @@
+"""``kube dashboard``: asks a running cluster to serve its dashboard, and prints the link."""
+
+import os
+import time
+from typing import Final
+
+import click
+
+from kube.cli.clusters import DEFAULT, NamedCluster, list_running_clusters, validate_cluster_name
+from kube.cli.errors import CommandError
+
+SIGNAL_KEY: Final = "dashboardSignal"
+"""The key in a cluster's info file that names the signal on which it starts its dashboard."""
+_TIMEOUT_SECONDS: Final = 30
+
+
+@click.command()
+@click.option(
+    "--name",
+    callback=validate_cluster_name,
+    help="The cluster, as in kube list.  [default: the one named default, or the only one]",
+)
+def dashboard(name: str | None) -> None:
+    """Print the link to the dashboard of a running cluster.
+
+    If the cluster was started without --dashboard, it serves the page from now on.
+    """
+    running = {facts["name"]: facts for facts in list_running_clusters()}
+    name = name or (next(iter(running)) if len(running) == 1 else DEFAULT)
+    if name not in running:
+        choices = (
+            f"choose one of {', '.join(running)} with --name"
+            if running
+            else "start one with: kube up --dashboard"
+        )
+        raise CommandError(f'no cluster named "{name}" is running: {choices}')
+    cluster, facts = NamedCluster(name), running[name]
+    if "dashboard" not in facts:
+        if SIGNAL_KEY not in facts:
+            raise CommandError(
+                f'the cluster "{name}" cannot add a dashboard: start one with kube up --dashboard'
+            )
+        os.kill(facts["pid"], facts[SIGNAL_KEY])
+    for _ in range(_TIMEOUT_SECONDS * 20):
+        if not facts or "dashboard" in facts:
+            break
+        time.sleep(0.05)
+        facts = cluster.read_info() or {}
+    if "dashboard" not in facts:
+        raise CommandError(f'the cluster "{name}" did not start its dashboard: its log says why')
+    click.echo(f"Open: {facts['dashboard']}")
