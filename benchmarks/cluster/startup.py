@@ -14,7 +14,8 @@ DESCRIPTION = (
     "200, and includes 3 Ready simulated nodes and three store replicas. 'entered' starts after the imports, and ends "
     "when the bootstrap objects are written and the first pod can be created and bound. 'left' is the shutdown of the "
     "same cluster. 'cpu' is the process's CPU time until it was ready, which does not depend on other load on the "
-    "machine."
+    "machine. 'A fresh' cluster is started, rolls out three pods and is stopped, as in a test; the figure is the mean "
+    "of the third to the seventh in a process."
 )
 
 POSITIONAL = ("--runs",)
@@ -47,6 +48,30 @@ async def main():
 asyncio.run(main())
 """
 
+FRESH = """
+import asyncio, time
+from kube import Cluster
+from kube.testing import KubeServer
+labels = {"app": "web"}
+template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+spec = {"replicas": 3, "selector": {"matchLabels": labels}, "template": template}
+web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+def is_ready(deployment):
+    return deployment.status.ready_replicas == 3
+def with_server():
+    with KubeServer() as server:
+        server.client.wait_for(server.client.create(web), is_ready)
+async def with_cluster():
+    async with Cluster() as cluster:
+        await cluster.client.wait_for(await cluster.client.create(web), is_ready)
+for test in (with_server, lambda: asyncio.run(with_cluster())):
+    test(), test()
+    start = time.process_time()
+    for _ in range(5):
+        test()
+    print((time.process_time() - start) / 5)
+"""
+
 IMPORT = "import time; start = time.perf_counter(); {}; print(time.perf_counter() - start)"
 
 
@@ -66,6 +91,8 @@ def run(report: Report, options: Namespace) -> None:
         report.row("import kube", "ms", bar=150),
         report.row("from kube import Cluster", "ms"),
         report.row("from kube import Cluster and the first cluster, cpu", "ms"),
+        report.row("a fresh KubeServer with three pods, cpu", "ms"),
+        report.row("a fresh Cluster with three pods, cpu", "ms"),
     )
     until_ready()  # so that the first run does not compile Python's bytecode
     for _ in report.runs(options.runs):
@@ -76,6 +103,7 @@ def run(report: Report, options: Namespace) -> None:
             *_milliseconds(IMPORT.format("import kube")),
             *_milliseconds(IMPORT.format("from kube import Cluster")),
             *_milliseconds(FIRST),
+            *_milliseconds(FRESH),
         )
         for row, sample in zip(rows, samples, strict=True):
             row.samples.append(sample)

@@ -25,6 +25,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.controllers.garbagecollector.graph import GraphNode
+from kube.simulation import LoopClock, run
 from tests.integration.test_custom_resources import until_gone
 
 
@@ -143,3 +144,13 @@ async def test_a_running_cluster_keeps_nothing_of_a_deleted_definition():
                     await asyncio.sleep(0.05)
         left = {id(each) for each in remains_of(group)}
         assert not left, chains([cluster], lambda obj: id(obj) in left)
+
+
+def test_clusters_share_no_uid_or_time_of_their_default_objects():
+    async def read_default_role(start):
+        async with Cluster(nodes=0, clock=LoopClock(start)) as cluster:
+            return (await cluster.client.get("clusterrole", "cluster-admin")).metadata
+
+    first, second = (run(read_default_role(start)) for start in (1_800_000_000, 1_900_000_000))
+    assert first.uid != second.uid
+    assert [each.managed_fields[0].time[:4] for each in (first, second)] == ["2027", "2030"]
