@@ -23,6 +23,8 @@ validation:
   anchors: warn
 
 nav:
+- Home: README.md
+- Tutorial: docs/start/tutorial.md
 - Embed it in programs and tests:
   - Embedding: docs/start/embedding.md
   - The client: docs/start/client.md
@@ -37,7 +39,6 @@ nav:
   - kube shake without a test script: docs/guides/shake-projects.md
   - Continuous integration: docs/start/ci.md
 - Use its API from any client:
-  - Tutorial: docs/start/tutorial.md
   - The watch API: docs/start/watching.md
   - Replacing envtest: docs/start/envtest.md
   - Replacing kind: docs/start/kind.md
@@ -71,11 +72,11 @@ nav:
   - Networking: docs/reference/networking.md
   - Configuration files: docs/guides/files.md
 - The project:
-  - Overview: README.md
   - All pages: docs/README.md
   - Security: SECURITY.md
   - Changelog: CHANGELOG.md
   - Contributing: CONTRIBUTING.md
+- Design:
   - Architecture: ARCHITECTURE.md
   - Actors: docs/design/actors.md
   - Event loop: docs/design/event-loop.md

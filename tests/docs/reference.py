@@ -106,6 +106,8 @@ OPAQUE = {
     "WebhookTarget",
 }
 """The classes that users only pass on. Their members are not part of the API."""
+DESCRIBED_AT = {"BlockingClient": "Client", "TypedClient": "Client"}
+"""Maps each class whose entry only names its methods to the class whose entry describes them."""
 ATTRIBUTES = {
     "ActorSystem": {
         "clock: Clock": "The clock of all actors and their timers.",
@@ -407,6 +409,7 @@ class Stub:
 
     def __init__(self) -> None:
         self.used: set[Origin] = set()
+        self.described_elsewhere: list[str] = []
 
     def annotation(self, module: str, node: ast.expr) -> ast.expr:
         return _Annotation(module, self.used).visit(deepcopy(node))
@@ -467,6 +470,8 @@ class Stub:
 
     def _member(self, cls: type, module: str, node: ast.stmt) -> str:
         name = _member_name(node)
+        if (cls.__name__, name) == ("Cluster", "__init__"):
+            return self._cluster_constructor()
         match node:
             case ast.FunctionDef() | ast.AsyncFunctionDef():
                 return self.function(module, node, name, _body(node))
@@ -475,10 +480,12 @@ class Stub:
         return self.assignment(module, node) + _docstring(_attribute_description(cls, name))
 
     def members(self, package: str, owner: str, cls: type) -> Iterator[str]:
-        """The fields and methods for users, inherited ones included."""
+        """The fields and methods for users, apart from those that the entry of a base class describes."""
         seen = set()
         for module, definition in _ancestors(cls):
             key = public_names().get((module, definition.name), definition.name)
+            if key != owner and (module, definition.name) in public_names() and key not in DESCRIBED_AT:
+                return
             for attribute, description in ATTRIBUTES.get(key, {}).items():
                 node = ast.parse(attribute).body[0]
                 name = _member_name(node)
@@ -489,8 +496,25 @@ class Stub:
                 )
             for node in _without_overloads(definition.body):
                 if _member_name(node) not in seen and _is_shown(package, owner, node):
-                    yield self._member(cls, module, node)
+                    text = self._member(cls, module, node)
+                    if (
+                        owner in DESCRIBED_AT
+                        and text.startswith(("def ", "async def "))
+                        and "-> Blocking" not in text
+                    ):
+                        self.described_elsewhere.append(_member_name(node))
+                    else:
+                        yield text
             seen.update(map(_member_name, definition.body))
+
+    def _cluster_constructor(self) -> str:
+        """``Cluster`` takes the fields of ``ClusterConfig`` as keyword arguments."""
+        module = origins("kube")["ClusterConfig"][0]
+        fields = [
+            node for node in _definitions(module)["ClusterConfig"].body if isinstance(node, ast.AnnAssign)
+        ]
+        parameters = ", ".join(self.assignment(module, node) for node in fields)
+        return f'def __init__(self, *, {parameters}) -> None:\n    """`ClusterConfig` describes each argument."""'
 
 
 @cache
@@ -522,6 +546,9 @@ def entry(package: str, name: str) -> tuple[str, str, set[Origin]]:
         return f"class {name}: ...", summary and f"{summary} Its members are not part of the API.", set()
     bases = ", ".join(dict.fromkeys(stub.bases(module, node)))
     body = "\n".join(stub.members(package, name, getattr(import_module(package), name)))
+    if names := ", ".join(f"`{each}`" for each in sorted(stub.described_elsewhere)):
+        other = DESCRIBED_AT[name]
+        summary += f" [`{other}`](#{other.lower()}) describes its other methods: {names}."
     return f"class {name}({bases}):\n{indent(body or '...', '    ')}", summary, stub.used
 
 
