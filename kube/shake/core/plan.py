@@ -174,8 +174,10 @@ def _iter_candidate_faults(
     """Yields (fault, rank) for each fault that could be injected. Lower ranks are tried first. For a fault
     that must be skipped, the second item is a string that gives the reason.
     """
+    # Events are held back only once the test has begun.
+    begin = next((at for at, write in enumerate(run.writes) if write.by == "test"), 0)
     for kind in sorted(run.watches):
-        is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
+        is_changed = any(write.changed and write.ref.kind == kind for write in run.writes[begin:])
         yield PlannedFault("hold", kind), 1 if is_changed else "at watches that get no events"
     yield from _iter_read_failure_faults(run, names)
     points, writes = FaultInjectionPointNamer(names), [write for write in run.writes if write.changed]

@@ -62,6 +62,12 @@ def test_a_write_to_another_kind_comes_before_the_same_write_to_another_object()
     ]
 
 
+def test_a_kind_that_changes_only_before_the_test_is_not_held() -> None:
+    writes = (write("operator patch Namespace a"), write("test create Site a"))
+    faults, _ = planned(RecordedRun(writes=writes, watches=frozenset({"Namespace", "Site"})))
+    assert [each for each in faults if each.startswith("hold:")] == ["hold:Site"]
+
+
 def test_trials_that_cannot_matter_are_counted() -> None:
     writes = (
         write("test create Site a"),
