@@ -119,6 +119,8 @@ class TrialEvaluator:
         if self._get_matching_finding(found) is not None:
             return self.record_finding(fault, first, found)
         second = await self.run_trial(fault)
+        if second.fault_at is None:  # this run says nothing about the fault
+            second = await self.run_trial(fault)
         is_reproduced = second.fault_at is not None and self._reproduced_differences(first, second)
         if self._has_other_pods_pending(first) and (
             not is_reproduced or self._has_other_pods_pending(second)
