@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
-from kube.api.releases.features import LATEST, EnabledFeatureGates, resolve_features
+from kube.api.releases.features import LATEST, EnabledFeatureGates, list_ineffective_gates, resolve_features
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
@@ -32,6 +32,7 @@ from kube.apiserver.pki import (
 )
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
@@ -142,6 +143,11 @@ class ClusterApiServer:
             features = resolve_features(version, config.feature_gates, config.runtime_config)
         except ValueError as error:
             raise ConfigurationError(str(error)) from None
+        has_components = bool(config.scheduler or self._controllers or config.nodes or config.node_groups)
+        for warning in list_ineffective_gates(
+            features.version, config.feature_gates, has_components=has_components
+        ):
+            get_logger(__name__).warning(warning)
         if config.may_have_existing_data:
             await stored_version.store_kubernetes_version(store, features.version)
         return features

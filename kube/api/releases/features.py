@@ -20,6 +20,8 @@ from kube.base.cache import memoize
 from kube.base.version import KUBERNETES_VERSIONS
 
 GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
+_POD_GROUP_GATES: Final = (*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")
+"""The scheduler and the controllers follow these gates, because they use PodGroups whenever those are served."""
 POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
 UPSTREAM_WATCH_COMPRESSION: Final = "WatchListCompression=true"
 """Among the enabled features only if the user has turned on that gate by name."""
@@ -46,6 +48,7 @@ class FeatureSpec(Struct, frozen=True):
     """How this server supports the feature:
     - ``release``: the entry stands for a Kubernetes release, such as 1.35, instead of a feature gate.
     - ``api``: the gate can be turned on and off.
+    - ``partial``: like ``api``, but upstream's scheduler, controllers or kubelet read the gate too. Ours don't.
     - ``none``: the gate has no effect that API clients can see.
     - ``locked``: the gate can't be changed.
     """
@@ -149,6 +152,25 @@ def resolve_features(
     return defaults if found == defaults else found
 
 
+def list_ineffective_gates(version: str, gates: Mapping[str, bool], *, has_components: bool) -> Iterator[str]:
+    """Yields a warning for each of the valid ``gates`` that does less here than in Kubernetes.
+    ``has_components`` says whether a scheduler, controllers or kubelets run beside the API server.
+    """
+    for name, is_on in gates.items():
+        if name in _STAGE_SWITCHES:
+            yield f"the feature gate {name} sets only the gates that have an effect, and only in the API server"
+            continue
+        gate, is_latest = FEATURE_SPECS[name], is_on == (name in LATEST)
+        if gate.effect == "none" and not (is_latest and is_on == gate.is_enabled_by_default(version)):
+            yield f"the feature gate {name} has no effect here"
+        is_followed = version == LATEST.version and name in _POD_GROUP_GATES
+        if gate.effect == "partial" and has_components and not is_latest and not is_followed:
+            yield (
+                f"the feature gate {name} is set only in the API server: "
+                f"the scheduler, the controllers and the kubelets keep it {'off' if is_on else 'on'}"
+            )
+
+
 def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bool]) -> dict[str, bool]:
     """Returns the feature gate settings implied by enabling or disabling PodGroups."""
     settings = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
@@ -162,7 +184,7 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
         )
     gates = {name: is_on for is_on in settings for name in GANG_SCHEDULING_GATES}
     # Enabling PodGroups through the runtime config alone also enables their ResourceClaims.
-    if True in settings and chosen.keys().isdisjoint((*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")):
+    if True in settings and chosen.keys().isdisjoint(_POD_GROUP_GATES):
         gates["DRAWorkloadResourceClaims"] = True
     return gates
 

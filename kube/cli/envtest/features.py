@@ -12,7 +12,7 @@ from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.resources.table import list_runtime_config_keys, make_served_resource_predicate
 from kube.apiserver.admission.plugins import names
 from kube.cli.errors import warn
-from kube.cli.flags.switches import parse_bool_pairs, parse_feature_gates
+from kube.cli.flags.switches import parse_bool_pairs
 from kube.cli.flags.text import split_comma_list
 
 _MISSING_PLUGINS: Final = (
@@ -30,7 +30,7 @@ def build_feature_settings(
     """Returns the ``Cluster`` arguments for the runtime config, feature gate and admission plugin flags."""
     versions = parse_runtime_config(runtime_config, "--runtime-config", version)
     enabled, disabled = _resolve_admission_plugins(split_comma_list(enable), split_comma_list(disable))
-    gates = parse_feature_gates(feature_gates, "--feature-gates")
+    gates = dict(parse_bool_pairs("--feature-gates", feature_gates))
     try:
         resolve_features(version, gates, versions)
     except ValueError as error:

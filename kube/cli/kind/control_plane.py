@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 import msgspec
 
-from kube.api.releases.features import FEATURE_SPECS, resolve_features
+from kube.api.releases.features import FEATURE_SPECS, list_ineffective_gates, resolve_features
 from kube.apimachinery.time import Duration, duration_seconds
 from kube.cli.envtest.apiserver import apiserver
 from kube.cli.envtest.settings import api_settings_from_flags
@@ -173,9 +173,8 @@ def select_api_server_gates(
 
 def list_gate_warnings(fields: Fields, settings: Mapping[str, Any]) -> Iterator[str]:
     """Reports gates that the scheduler, the controllers or the kubelets would need, since they keep their defaults."""
-    version, gates = settings["kubernetes_version"], settings["feature_gates"]
-    changed = resolve_features(version, gates, settings["runtime_config"]) ^ resolve_features(version)
-    yield from (f"the feature gate {name} is set only in the API server" for name in gates if name in changed)
+    version = resolve_features(settings["kubernetes_version"]).version
+    yield from list_ineffective_gates(version, settings["feature_gates"], has_components=True)
     for flag in (_SCHEDULER_FLAG + "feature-gates", _MANAGER_FLAG + "feature-gates"):
         if flag in fields.origins:
             yield from list_component_gate_warnings(flag, take_feature_gates(fields, flag), settings)

@@ -28,6 +28,7 @@ from kube.cli.flags.options import (
 )
 from kube.cli.flags.programs import add_image_rule_options, host_image_option, load_image_rules
 from kube.cli.flags.scheduler_config import read_scheduler_config
+from kube.cli.flags.switches import parse_bool_pairs
 from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
@@ -370,11 +371,7 @@ def _parse_count(text: str) -> int:
 
 
 def _parse_feature_gates(text: str) -> dict[str, bool]:
-    if not text:
-        return {}
-    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # lazy import: keeps --help fast
-
-    return parse_feature_gates(text, "--feature-gates")
+    return dict(parse_bool_pairs("--feature-gates", text))
 
 
 def _parse_runtime_config(text: str) -> dict[str, bool]:

@@ -20,6 +20,11 @@ CLAIMS = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims"
 SLICES = "/apis/resource.k8s.io/v1/resourceslices"
 GROUPS = "/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups"
 WORKLOADS = "/apis/scheduling.k8s.io/v1beta1/namespaces/default/workloads"
+POLICIES = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
+PVCS = "/api/v1/namespaces/default/persistentvolumeclaims"
+PVS = "/api/v1/persistentvolumes"
+SERVICES = "/api/v1/namespaces/default/services"
+ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts"
 ROLES = "/apis/rbac.authorization.k8s.io/v1"
 
 
@@ -134,6 +139,24 @@ def responders(each: str) -> Step:
     return pod(f"evictionResponders: [{each}]")
 
 
+def autoscaler(least: int) -> Step:
+    spec = f"spec: {{scaleTargetRef: {{apiVersion: apps/v1, kind: Deployment, name: a}}, minReplicas: {least}, maxReplicas: 2}}"
+    return post("/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers", spec)
+
+
+def on_node(name: str) -> str:
+    return f"nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{{key: a, operator: In, values: [{name}]}}]}}]}}}}"
+
+
+COST = "controller.kubernetes.io/pod-deletion-cost"
+STORAGE = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}"
+LOCAL = "accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, local: {path: /a}"
+RESIZED = "resources: {limits: {cpu: 2, memory: 1Gi}, requests: {cpu: 2, memory: 1Gi}}"
+SPREAD = "topologySpreadConstraints: [{maxSkew: 1, topologyKey: a, whenUnsatisfiable: DoNotSchedule, labelSelector: {}, matchLabelKeys: [a]}]"
+SUSPENDED = post(
+    JOBS, "spec: {suspend: true, template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}"
+)
+WAS_STARTED = "status: {startTime: '2020-01-01T00:00:00Z', conditions: [{type: Suspended, status: 'True'}]}"
 BASIC = "schedulingPolicy: {basic: {}}"
 GANGS = ("GenericWorkload",)
 COMPOSITES = (*GANGS, "TopologyAwareWorkloadScheduling")
@@ -282,6 +305,50 @@ GATES = {
         Case([job("{}"), patch(JOBS, f"spec: {{scheduling: {{{TOPOLOGY}, {BASIC}}}}}")], ["field is immutable", "cannot be set"]),
         Case([post(CRON_JOBS, f"spec: {{schedule: '@daily', jobTemplate: {{{job_spec(GANG)}}}}}"), patch(CRON_JOBS, "spec: {jobTemplate: {spec: {scheduling: null}}}")], "cannot be cleared"),
     ], GANGS),
+    "StrictIPCIDRValidation": Gate("1.36", [
+        Case([pod("hostAliases: [{ip: 010.0.0.1}]")], "must not have leading 0s"),
+        Case([post(POLICIES, "spec: {ingress: [{from: [{ipBlock: {cidr: 10.0.0.1/8}}]}]}")], "must not have bits set"),
+    ]),
+    "PodDeletionCost": Gate("1.37", [
+        Case([post(PODS, f"{{metadata: {{name: NAME, annotations: {{{COST}: a}}}}, spec: {{containers: [{{name: a, image: a}}]}}}}")], "must be a 32bit integer"),
+    ]),
+    "ClearingNominatedNodeNameAfterBinding": Gate("1.37", [
+        Case([pod("nodeName: a"), patch(PODS, "status: {nominatedNodeName: b}", "/status")], "already bound"),
+    ]),
+    "CrossNamespaceVolumeDataSource": Gate("1.37", [
+        Case([post(PVCS, f"spec: {{{STORAGE}, dataSourceRef: {{kind: PersistentVolumeClaim, name: a, namespace: b}}}}")], '"namespace":"b"'),
+    ]),
+    "HPAGeneration": Gate("1.37", [Case([autoscaler(1)], '"generation":1')]),
+    "HPAScaleToZero": Gate("1.37", [Case([autoscaler(0)], "is invalid: spec.metrics: Forbidden", "greater than or equal to 1")]),
+    "InPlacePodVerticalScalingInitContainers": Gate("1.36", [
+        Case([pod(f"initContainers: [{{name: b, image: a, {LIMITED}}}]"), Step("PATCH", f"{PODS}/NAME/resize", f"spec: {{initContainers: [{{name: b, image: a, {RESIZED}}}]}}")], None, "non-sidecar init containers"),
+    ]),
+    "MatchLabelKeysInPodTopologySpreadSelectorMerge": Gate("1.37", [
+        Case([post(PODS, f"{{metadata: {{name: NAME, labels: {{a: b}}}}, spec: {{containers: [{{name: a, image: a}}], {SPREAD}}}}}")], '"operator":"In"'),
+    ]),
+    "MutablePodResourcesForSuspendedJobs": Gate("1.37", [
+        Case([SUSPENDED, patch(JOBS, f"spec: {{template: {{spec: {{containers: [{{name: a, image: a, {LIMITED}}}]}}}}}}")], None, "immutable"),
+    ]),
+    "MutableSchedulingDirectivesForSuspendedJobs": Gate("1.37", [
+        Case([SUSPENDED, patch(JOBS, WAS_STARTED, "/status"), patch(JOBS, "spec: {template: {spec: {nodeSelector: {a: b}}}}")], None, "immutable"),
+    ]),
+    "MutablePVNodeAffinity": Gate("1.37", [
+        Case([post(PVS, f"spec: {{{LOCAL}, {on_node('a')}}}"), patch(PVS, f"spec: {{{on_node('b')}}}")], None, "immutable"),
+    ]),
+    "RelaxedServiceNameValidation": Gate("1.36", [
+        Case([post(SERVICES, "{metadata: {name: 1-NAME}, spec: {clusterIP: None}}")], None, "DNS-1035"),
+    ]),
+    "RestartAllContainersOnContainerExits": Gate("1.37", [
+        Case([pod("", "restartPolicy: Never, restartPolicyRules: [{action: RestartAllContainers, exitCodes: {operator: In, values: [1]}}]")], None, "Unsupported value"),
+    ]),
+    "SELinuxMount": Gate("1.37", [Case([pod("securityContext: {seLinuxChangePolicy: MountOption}")], None, "Unsupported value")]),
+    "TaintTolerationComparisonOperators": Gate("1.37", [
+        Case([pod("tolerations: [{key: a, operator: Gt, value: '1'}]")], None, "Unsupported value"),
+    ]),
+    "TokenRequestServiceAccountUIDValidation": Gate("1.37", [
+        Case([post(ACCOUNTS, "{}"), post(f"{ACCOUNTS}/NAME/token", "metadata: {name: NAME, uid: a}")], "does not match"),
+    ]),
+    "UserNamespacesHostNetworkSupport": Gate("1.37", [Case([pod("hostUsers: false, hostNetwork: true")], None, "when `hostUsers` is false")]),
 }  # fmt: skip
 
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from kube import Cluster
-from kube.api.releases.features import resolve_features
+from kube.api.releases.features import FEATURE_SPECS, LATEST, list_ineffective_gates, resolve_features
 from kube.apimachinery.errors import ApiError
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.testing.thread import cluster_in_thread
-from tests.api.releases.gate_cases import GATES, describe_reply, run_steps
+from tests.api.releases.gate_cases import GATES, PODS, describe_reply, run_steps
 from tests.conformance.rest import Rest
 
 BARE: dict[str, Any] = {
@@ -23,6 +23,13 @@ BARE: dict[str, Any] = {
 }
 CONTAINER = {"name": "a", "image": "a"}
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [CONTAINER]}}
+GATE_TESTS = (
+    "api/releases/gate_cases.py",
+    "api/releases/test_gates.py",
+    "apiserver/endpoints/test_ordinary_clients.py",
+    "apiserver/test_gated_settings.py",
+    "conformance/test_server_gates.py",
+)
 
 
 def as_list(expected: str | list[str] | None) -> list[str]:
@@ -46,6 +53,47 @@ def test_a_gate_decides_the_response(name: str, is_on: bool, tmp_path: Path) -> 
             assert present is not None or reply.status < 300, (number, text)
             assert all(part in text for part in as_list(present)), (number, text)
             assert not any(part in text for part in as_list(absent)), (number, text)
+
+
+@pytest.mark.parametrize("version", KUBERNETES_VERSIONS)
+def test_each_gate_that_can_be_changed_has_an_effect_or_a_warning(version: str) -> None:
+    """The table removes a gate's fields, resources and plugins. Any other effect needs a test that names the gate."""
+    tests = "".join((Path(__file__).parents[2] / path).read_text(encoding="utf-8") for path in GATE_TESTS)
+    for name, gate in FEATURE_SPECS.items():
+        if gate.state_in_version(version) not in ("on", "off") or name == "GangScheduling":
+            continue  # GangScheduling follows GenericWorkload
+        is_on = not gate.is_enabled_by_default(version)
+        alone = list(list_ineffective_gates(version, {name: is_on}, has_components=False))
+        if gate.effect == "none":
+            assert alone == [f"the feature gate {name} has no effect here"]
+            continue
+        assert gate.effect in ("api", "partial"), name
+        assert gate.fields or gate.resources or gate.plugins or f'"{name}"' in tests, name
+        assert not alone
+
+
+def test_gates_with_their_defaults_give_no_warning() -> None:
+    gates = {name: name in LATEST for name in FEATURE_SPECS}
+    assert not list(list_ineffective_gates(LATEST.version, gates, has_components=True))
+
+
+@pytest.mark.parametrize(
+    ("settings", "gates", "warnings"),
+    [
+        (BARE, {"EventedPLEG": True}, ["EventedPLEG has no effect here"]),
+        (BARE | {"kubernetes_version": "1.33"}, {"KubeletPSI": True}, ["KubeletPSI has no effect here"]),
+        (BARE, {"AllAlpha": False}, ["AllAlpha sets only the gates that have an effect"]),
+        (BARE, {"PodDeletionCost": False}, []),
+        ({}, {"PodDeletionCost": False, "WatchList": False, "GenericWorkload": True}, ["PodDeletionCost is set only in the API server"]),
+    ],
+)  # fmt: skip
+async def test_a_cluster_warns_of_gates_that_do_less_than_in_kubernetes(
+    settings: dict[str, Any], gates: dict[str, bool], warnings: list[str], caplog: pytest.LogCaptureFixture
+) -> None:
+    async with Cluster(feature_gates=gates, **settings):
+        logged = [each for each in caplog.messages if "feature gate" in each]
+    assert len(logged) == len(warnings)
+    assert all(part in line for part, line in zip(warnings, logged, strict=True))
 
 
 @pytest.mark.parametrize("name", [name for name, gate in GATES.items() if gate.needs and "Evict" not in name])
@@ -165,3 +213,17 @@ async def test_the_legacy_allocator_uses_each_ip_once_and_writes_no_ip_addresses
         async with Cluster(snapshot=snapshot, **settings, **small) as copy:
             with pytest.raises(ApiError, match="provided IP is already allocated"):
                 await copy.client.create(service("again", ips[1]))
+
+
+@pytest.mark.parametrize("is_on", [False, True])
+def test_gates_decide_the_debug_pages_and_unsafe_deletion(is_on: bool, tmp_path: Path) -> None:
+    gates = dict.fromkeys(("ComponentFlagz", "ComponentStatusz", "AllowUnsafeMalformedObjectDeletion"), is_on)
+    with (
+        cluster_in_thread(tmp_path / "kubeconfig", feature_gates=gates, **BARE),
+        closing(Rest(tmp_path / "kubeconfig")) as server,
+    ):
+        for page in ("/flagz", "/statusz"):
+            assert server("GET", page, accept="text/plain").status == (200 if is_on else 404)
+        assert server("POST", PODS, POD).status == 201
+        unsafe = {"ignoreStoreReadErrorWithClusterBreakingPotential": True}
+        assert server("DELETE", f"{PODS}/a", unsafe).status == (409 if is_on else 200)

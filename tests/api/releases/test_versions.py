@@ -40,9 +40,13 @@ def pod(**spec: Any) -> dict[str, Any]:
 def test_the_table_names_what_exists_and_each_working_gate_has_an_effect() -> None:
     source = "".join(path.read_text() for path in Path(kube.__file__).parent.glob("api*/**/*.py"))
     asked = set(re.findall(r'"([\w.]+)"\s+(?:not )?in\s+[\w.]*features\b', source))
-    assert asked <= {name for name, change in FEATURE_SPECS.items() if change.effect in ("api", "release")}
+    assert asked <= {
+        name for name, change in FEATURE_SPECS.items() if change.effect in ("api", "partial", "release")
+    }
     for change in FEATURE_SPECS.values():
-        if change.effect == "api" and change.name != "GangScheduling":  # it follows GenericWorkload
+        if (
+            change.effect in ("api", "partial") and change.name != "GangScheduling"
+        ):  # it follows GenericWorkload
             assert change.name in asked or change.fields or change.resources or change.plugins, change.name
         for package, kind, field in (name.split(".") for name in change.fields):
             assert field in [each.json for each in schema.fields_of(package, kind)]

@@ -72,7 +72,6 @@ def test_what_cannot_be_honoured_is_refused_by_name(flags: str, message: str) ->
     ("flag", "message"),
     [
         ("--runtime-config=apps/v1=true,resource.k8s.io/v1beta2=true", "v1beta2 does not exist here"),
-        ("--feature-gates=EventedPLEG=true", "EventedPLEG has no effect"),
         ("--audit-log-batch-max-size=1", "--audit-log-batch-max-size has no effect"),
         ("--delete-collection-workers=10", "--delete-collection-workers has no effect"),
         ("--requestheader-group-headers=X-Remote-Group", "no effect without --requestheader-client-ca-file"),
