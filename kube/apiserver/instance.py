@@ -488,7 +488,9 @@ class ApiServerInstance:
                 self.health,
                 self._render_metrics,
                 LazyDocumentHandler("/openapi", self._create_openapi_handler),
-                OpenIDMetadataHandler(self.access.issuer, self._host_and_port),
+                OpenIDMetadataHandler(
+                    self.access.issuer, self._host_and_port, options.authentication.jwks_uri
+                ),
                 StaticDocumentHandler(options.documents),
                 zpages=ZPages(self._clock, partial(options_to_flags, options), options.features),
                 features=options.features,

@@ -1,5 +1,6 @@
 """The limits, timeouts and allowed origins of an API server, named after kube-apiserver's flags."""
 
+import re
 from typing import Final
 
 from msgspec import Struct
@@ -32,6 +33,8 @@ class Tuning(Struct, frozen=True, kw_only=True):
     """The first and last port that can be allocated as a NodePort."""
     cors_allowed_origins: tuple[str, ...] = ()
     """Regular expressions for the origins of the web pages that may call the API, such as ``//localhost(:|$)``."""
+    strict_transport_security_directives: tuple[str, ...] = ()
+    """The directives of the header Strict-Transport-Security, such as ``max-age=60``. By default it is not sent."""
 
     def __post_init__(self) -> None:
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
@@ -48,6 +51,12 @@ class Tuning(Struct, frozen=True, kw_only=True):
         first, last = self.service_node_port_range
         if not 0 < first <= last <= 65535:
             raise ValueError(f"--service-node-port-range: {first}-{last} is not a range of ports")
+        for each in self.strict_transport_security_directives:
+            if not re.fullmatch(r"max-age=[0-9]+|includeSubDomains|preload", each):
+                raise ValueError(
+                    f"--strict-transport-security-directives has {each!r}, but the allowed values are "
+                    "max-age=SECONDS, includeSubDomains and preload"
+                )
         if self.cors_allowed_origins:
             from kube.apiserver.cors import CorsPolicy  # noqa: PLC0415  # lazy import: imports RE2
 

@@ -144,11 +144,11 @@ class CustomObjectHandler(ObjectHandler):
     ) -> DecodeResult[Any]:
         decoded = self._decode(data, mode, encoded=encoded)
         tree = non_metadata_fields(decoded.object)
-        unknown = list(coerce_embedded_metadata(tree, self.schema)) if self.has_embedded_resources else []
+        embedded = list(coerce_embedded_metadata(tree, self.schema)) if self.has_embedded_resources else []
         if mode == IGNORE:
             return decoded
-        unknown.extend(iter_unknown_field_paths(tree, self.schema))
-        problems = (f'unknown field "{path}"' for path in sorted(unknown))
+        unknown = (*sorted(iter_unknown_field_paths(tree, self.schema)), *sorted(embedded))
+        problems = (f'unknown field "{path}"' for path in unknown)
         return DecodeResult(decoded.object, (*decoded.problems, *problems))
 
     def _decode(self, data: bytes, mode: str, *, encoded: bool = False) -> DecodeResult[Any]:

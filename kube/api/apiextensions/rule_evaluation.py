@@ -34,6 +34,9 @@ BUDGET: Final = 10_000_000
 """The total cost limit for evaluating all rules on one object."""
 
 _MAX_MESSAGE_BYTES: Final = 5 * 1024
+_NO_TYPE_MESSAGE: Final = (
+    "rule compiler initialization error: failed to convert to declType for CEL validation rules"
+)
 _BUDGET_EXHAUSTED_MESSAGE: Final = (
     "due to running out of cost budget, no further validation rules will be run"
 )
@@ -131,7 +134,6 @@ class _CompiledRuleNode:
     @cached_property
     def element_rules(self) -> _CompiledRuleNode | None:
         """The rules for all elements of a list, or all values of a map."""
-        # A schema of the type object may have ``items``, which have no effect there.
         items = None if self.schema.type == "object" else self.schema.items
         part = items or self.schema.additional_properties
         if not isinstance(part, JSONSchemaProps) or not has_rules(part):
@@ -144,8 +146,19 @@ class _CompiledRuleNode:
             return
         if self.validation_rules:
             _RuleEvaluator(self, place, budget).run()
+        if self.schema.type == "object" and isinstance(place.new, list):
+            self._report_unusable_item_rules(place)
         for node, part in self._iter_children(place):
             node.validate(part, budget)
+
+    def _report_unusable_item_rules(self, place: _ValueWithOldValue) -> None:
+        """A CRD's update may turn an array into an object and leave its ``items``, whose rules then have no
+        type. As upstream, a stored list is rejected rather than left unchecked.
+        """
+        items = self.schema.items
+        if isinstance(items, JSONSchemaProps) and items.x_kubernetes_validations:
+            for at, _ in place.field.iter_items(place.new):
+                at.report_invalid(items.type, _NO_TYPE_MESSAGE)
 
     def _iter_children(
         self, place: _ValueWithOldValue

@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
 from kube.api.apiextensions.columns import build_crd_table_printer
 from kube.api.apiextensions.conditions import collides_with_builtin_resource, is_condition_true
 from kube.api.apiextensions.objects import CustomObjectHandler
@@ -116,15 +118,38 @@ def iter_served_custom_resources(crd: CustomResourceDefinition) -> Iterator[Cust
     return (_build_resource(crd, version) for version in crd.spec.versions if version.served)
 
 
+def _get_served_schema(
+    crd: CustomResourceDefinition, version: CustomResourceDefinitionVersion
+) -> JSONSchemaProps | None:
+    """A CRD from the time of v1beta1 may have ``spec.preserveUnknownFields``, which turns all pruning off."""
+    schema = get_version_schema(version)
+    return (
+        _without_pruning(schema or JSONSchemaProps(type="object"))
+        if crd.spec.preserve_unknown_fields
+        else schema
+    )
+
+
+def _without_pruning(schema: JSONSchemaProps) -> JSONSchemaProps:
+    items, values = schema.items, schema.additional_properties
+    return replace(
+        schema,
+        x_kubernetes_preserve_unknown_fields=True,
+        properties={name: _without_pruning(each) for name, each in schema.properties.items()},
+        items=_without_pruning(items) if isinstance(items, JSONSchemaProps) else items,
+        additional_properties=_without_pruning(values) if isinstance(values, JSONSchemaProps) else values,
+    )
+
+
 def _build_resource(
     crd: CustomResourceDefinition, version: CustomResourceDefinitionVersion
 ) -> CustomResource:
     spec, names = crd.spec, crd.status.accepted_names
-    schemas = {f"{spec.group}/{each.name}": get_version_schema(each) for each in spec.versions}
+    schemas = {f"{spec.group}/{each.name}": _get_served_schema(crd, each) for each in spec.versions}
     objects = CustomObjectHandler(
         f"{spec.group}/{version.name}",
         names.kind,
-        get_version_schema(version),
+        schemas[f"{spec.group}/{version.name}"],
         api_versions=schemas,
         schemas=schemas,
         is_converted_by_webhook=spec.conversion is not None and spec.conversion.strategy == "Webhook",

@@ -100,7 +100,8 @@ class CrdController:
     def _on_crd_changed(self, crd: CustomResourceDefinition) -> None:
         name = crd.metadata.name
         self._crds[name] = crd
-        if not (self._is_started or conditions.is_condition_true(crd, conditions.ESTABLISHED)):
+        is_known = self._is_started or conditions.is_condition_true(crd, conditions.ESTABLISHED)
+        if crd.spec.preserve_unknown_fields or not is_known:
             self._unchecked.add(name)
         try:
             self._serving().install_or_update(crd)

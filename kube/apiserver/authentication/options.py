@@ -52,6 +52,8 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """The client certificate and key, in PEM format, presented to extension servers. By default the cluster
     issues them.
     """
+    jwks_uri: str = ""
+    """The URL of the public keys in the OpenID discovery document. By default it leads to this server."""
 
     def __post_init__(self) -> None:
         require_non_async_function("changes", self.changes)

@@ -142,7 +142,8 @@ class Patcher:
         if self._objects.must_name_kind:
             raise self._type_meta_error(obj, data)
         kind, api_version = obj.kind or own.kind, obj.api_version or own.api_version
-        if self._type in _SCHEMALESS_PATCH_TYPES and (kind, api_version) != (own.kind, own.api_version):
+        is_same = kind == own.kind and split_api_version(api_version) == split_api_version(own.api_version)
+        if self._type in _SCHEMALESS_PATCH_TYPES and not is_same:
             known = build_builtin_resource_table().by_api_version(api_version, kind) is not None
             group, _ = split_api_version(own.api_version)
             raise self._invalid_patch_error(
@@ -205,6 +206,11 @@ def format_type_mismatch_like_go(error: serializer.DecodeError) -> str:
     return f"unrecognized type: {wanted}"
 
 
+def _operation_index(problem: str) -> int:
+    """Returns the index in a message about a JSON patch, such as ``unknown field "[0].foo"``."""
+    return int(problem.partition("[")[2].partition("]")[0])
+
+
 def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
     charge_loop_work_budget(2 * len(patch.data))
@@ -225,7 +231,7 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
             unknown = json_patch.describe_unknown_patch_fields(tree) if strict else ()
         except PatchError as error:
             raise errors.bad_request(f"{prefix}{error}") from None
-        return tree, (*decoded.problems, *unknown)
+        return tree, tuple(sorted((*decoded.problems, *unknown), key=_operation_index))
     if patch.type == MERGE_PATCH and tree is None:
         raise errors.bad_request("Invalid JSON Patch")
     if tree is not None and not isinstance(tree, dict):

@@ -205,7 +205,8 @@ class VerbDispatcher:
     async def connect(
         self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None
     ) -> Any:
-        ctx = self._build_context(request, user, [], "", observation)
+        warnings = None if observation is None else observation.connect_warnings
+        ctx = self._build_context(request, user, [] if warnings is None else warnings, "", observation)
         await authorize(self._authorizer, ctx, request.verb)
         target = self._get_served_resource_context(request.resource, request.subresource)
         if request.verb not in target.verbs or not hasattr(target.rest, "connect"):

@@ -129,7 +129,20 @@ class DefaultObjectBootstrapper:
         wanted = default_rbac_objects(
             POD_GROUPS in self._client.resources, aggregated=aggregated, features=self._features
         )
+        await self._restore_public_info_binding(wanted)
         await self._ensure_default_objects(wanted, reconcile)
+
+    async def _restore_public_info_binding(self, wanted: Sequence[Any]) -> None:
+        """Upstream split `system:public-info-viewer` off `system:discovery`. If it is missing, it inherits that
+        binding's subjects, so that an administrator's restriction of anonymous access holds.
+        """
+        bindings = {each.metadata.name: each for each in wanted if each.kind == "ClusterRoleBinding"}
+        source = await self._get_existing_object(bindings["system:discovery"])
+        if source is not None:
+            binding, meta = bindings["system:public-info-viewer"], source.metadata
+            metadata = replace(binding.metadata, labels=meta.labels, annotations=meta.annotations)
+            inherited = replace(binding, metadata=metadata, subjects=source.subjects)
+            await self._ensure_objects([inherited], _merge_by_keeping_existing)
 
     async def ensure_priority_classes(self) -> None:
         """Raises ApiError."""

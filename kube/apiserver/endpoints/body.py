@@ -18,6 +18,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_OBJECTS, enforce_body_limits, max_json_values_for_update
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.backend.apply import APPLY_PATCH, convert_apply_body_to_json, patch_decode_error
@@ -71,6 +72,10 @@ class BodyReader:
             body, content_type, expected.kind, expected.objects.max_nested_json_objects, stored
         )
         decoded = await offload(partial(self._decode, data, expected, mode))
+        if len(decoded.problems) > 1 and request_body_format(content_type) == "yaml":
+            # Upstream sorts the keys when it converts YAML, which decides the order of the messages.
+            data = await offload(_sort_json_keys, data)
+            decoded = await offload(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
             older = await offload(
                 gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
@@ -179,7 +184,11 @@ class BodyReader:
             return obj
         kind, api_version = obj.kind or expected.kind, obj.api_version or expected.api_version
         also = expected.also_accepts if isinstance(expected, Subresource) else ()
-        if kind == expected.kind and also and split_api_version(api_version) in also:
+        # "/v1" is another spelling of "v1".
+        if api_version != expected.api_version and split_api_version(api_version) in (
+            (expected.group, expected.version),
+            *(also if kind == expected.kind else ()),
+        ):
             api_version = expected.api_version
         if kind != expected.kind or api_version != expected.api_version:
             raise self._wrong_kind_error(api_version, kind, expected)
@@ -197,6 +206,11 @@ class BodyReader:
             api_version, kind, expected.group, expected.kind, known=resource is not None
         )
         return serializer.undecodable_body_error(kind, version, expected.kind, why)
+
+
+def _sort_json_keys(data: bytes) -> bytes:
+    charge_loop_work_budget(2 * len(data))
+    return serializer.encode(parse_json(data, verbatim=True))
 
 
 def _protobuf_to_json(data: bytes, stored: bytes) -> bytes:

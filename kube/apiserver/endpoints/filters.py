@@ -181,6 +181,9 @@ class FilterChain:
             )
         filters: list[Filter | None] = [
             self._record_metrics,
+            partial(_add_hsts_header, "; ".join(hsts))
+            if (hsts := tuning.strict_transport_security_directives)
+            else None,
             None if "APIResponseCompression" in features else _prevent_compression,
             None if auditor is None else partial(_audit_response, auditor),
             self._respond_in_cbor if has_cbor else None,
@@ -270,7 +273,9 @@ class FilterChain:
 
     async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         if "timeout" in exchange.request.query:
-            async with asyncio.timeout(_request_timeout(exchange.request, self._timeout)):
+            seconds = _request_timeout(exchange.request, self._timeout)
+            exchange.observation.deadline = self._clock.monotonic() + seconds
+            async with asyncio.timeout(seconds):
                 return await inner(exchange)
         if exchange.info.verb in _READ_VERBS:
             return await inner(exchange)
@@ -410,6 +415,11 @@ async def _apply_cors(policy: "cors.CorsPolicy", inner: Inner, exchange: Request
     exchange.headers.extend(headers)
     if headers and exchange.request.method == "OPTIONS":  # a preflight request has no credentials
         return HttpResponse(204, content_type="")
+    return await inner(exchange)
+
+
+async def _add_hsts_header(directives: str, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    exchange.headers.append(("Strict-Transport-Security", directives))
     return await inner(exchange)
 
 

@@ -199,7 +199,9 @@ def _verb_label(info: RequestInfo, *, is_apply: bool) -> str:
         return "APPLY"
     if info.verb in ("list", "watch"):
         return info.verb.upper()
-    return "GET" if info.method == "HEAD" else info.method
+    if info.method in ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT"):
+        return info.method
+    return "GET" if info.method == "HEAD" else "other"  # clients must not add label values at will
 
 
 def _request_scope_label(info: RequestInfo) -> str:

@@ -19,12 +19,13 @@ _CACHE_CONTROL_HEADERS: Final = (("Cache-Control", "public, max-age=3600"),)
 
 class OpenIDMetadataHandler:
     """Serves the OIDC discovery document and JWKS. ``address`` returns the host and port to use if a request
-    has no Host header.
+    has no Host header. ``jwks_uri`` replaces the URL of the JWKS in the document.
     """
 
-    def __init__(self, issuer: TokenIssuer, address: Callable[[], str]) -> None:
+    def __init__(self, issuer: TokenIssuer, address: Callable[[], str], jwks_uri: str = "") -> None:
         self._issuer = issuer
         self._address = address
+        self._jwks_uri = jwks_uri
 
     def serve(self, request: HttpRequest) -> HttpResponse | None:
         own, path = self._issuer.keys, request.path.removesuffix("/")
@@ -34,7 +35,7 @@ class OpenIDMetadataHandler:
             address = request.headers.get("Host") or self._address()
             document = {
                 "issuer": self._issuer.issuer,
-                "jwks_uri": f"https://{address}{JWKS_PATH}",
+                "jwks_uri": self._jwks_uri or f"https://{address}{JWKS_PATH}",
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
                 "id_token_signing_alg_values_supported": sorted({key.algorithm for key in own}),

@@ -89,6 +89,8 @@ def parse_parameters(kind: type[T], query: Query) -> T:
 
 
 def _parse_get_options(query: Query) -> RequestOptions:
+    if "export" in query and _parse_bool(query, "export"):
+        raise bad_request("the export parameter, deprecated since v1.14, is no longer supported")
     return RequestOptions(resource_version=_parse_resource_version(query))
 
 

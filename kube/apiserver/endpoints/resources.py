@@ -95,6 +95,8 @@ class ResourceRequestHandler:
         if route.subresource is not None and (
             route.subresource.is_connect_subresource or route.subresource.options
         ):
+            if request.observation is not None:
+                request.observation.connect_warnings = warnings
             return await self._connections.handle(request, info, route, user, self._features)
         form = self._negotiate_response_format(request, route)
         include = parse_include_object(request.query) if form.transform == "Table" else ""

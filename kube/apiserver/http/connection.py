@@ -6,6 +6,7 @@ its body is read.
 
 import asyncio
 import contextlib
+import re
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from functools import partial
@@ -14,7 +15,7 @@ from itertools import chain
 from typing import Any, Final, cast
 from urllib.parse import quote_from_bytes
 
-from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
+from httptools import HttpParserError, HttpParserInvalidMethodError, HttpParserUpgrade, HttpRequestParser
 from multidict import CIMultiDict
 
 from kube.apiserver.http.compression import (
@@ -60,6 +61,8 @@ shrinks after a large write. Much lower limits slow down watches.
 """
 _NO_PROXY_BUFFERING: Final = ("X-Accel-Buffering", "no")
 """By default, nginx holds back a response until its buffer is full."""
+_METHOD: Final = re.compile(rb"[\w!#$%&'*+.^`|~-]{1,256}(?= /)")
+"""Any token can be a method (RFC 9110, section 9.1)."""
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
 """How long to keep reading before closing. If a socket is closed with unread data, the client can lose the
@@ -94,6 +97,8 @@ class Connection(asyncio.Protocol):
         """The number of header bytes received so far, if the request's headers span several reads."""
         self._head_timer: asyncio.TimerHandle | None = None
         """Closes the connection if the rest of the request headers does not arrive in time."""
+        self._extension_method = b""
+        """The arriving request's method, if the parser does not know it."""
         self._target = b""
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
@@ -159,12 +164,21 @@ class Connection(asyncio.Protocol):
             if self._head_size > _MAX_HEADER_BYTES:
                 self._reject_malformed_request(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
                 return
+        starts_request = self._arriving is None and not self._head_size
         try:
             self._parser.feed_data(data)
         except HttpParserUpgrade as upgrade:
             head, self._head_to_reparse = self._head_to_reparse, b""
             self._parser = HttpRequestParser(self) if head else None
             self.data_received(head + data[upgrade.args[0] :])
+        except HttpParserInvalidMethodError:
+            method = _METHOD.match(data) if starts_request and not self._requests else None
+            if method is not None and not self._extension_method:
+                # The parser knows only registered methods. Others are authorized and get 405, as upstream.
+                self._extension_method, self._parser = method[0], HttpRequestParser(self)
+                self.data_received(b"POST" + data[method.end() :])
+                return
+            self._reject_malformed_request(HTTPStatus.BAD_REQUEST)
         except HttpParserError:
             self._reject_malformed_request(HTTPStatus.BAD_REQUEST)
         if self._target and not self._head_size:
@@ -252,8 +266,9 @@ class Connection(asyncio.Protocol):
         if not target.startswith("/"):
             target = "/" + target.partition("://")[2].partition("/")[2]
         self._headers, self._target, self._head_size = [], b"", 0
+        method, self._extension_method = self._extension_method or parser.get_method(), b""
         request = HttpRequest(
-            parser.get_method().decode(),
+            method.decode(),
             target,
             headers,
             certificate=self._certificate,

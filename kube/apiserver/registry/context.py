@@ -27,6 +27,10 @@ class RequestTelemetry(Struct):
     """The name of the program that sent the request."""
     is_logged: bool = False
     """Whether the request has reached the backend, which adds it to the request log."""
+    deadline: float | None = None
+    """The monotonic time at which the request's `timeout` parameter expires."""
+    connect_warnings: list[str] | None = None
+    """Receives admission's warnings about an exec, attach, portforward or proxy request."""
 
 
 def add_warnings(warnings: list[str], texts: Iterable[str]) -> None:

@@ -48,7 +48,7 @@ class ScaleRest:
 
     def validate(self, ctx: Context, scale: Scale) -> None:
         """Validates a Scale that a client sent. Raises ApiError (400, 422)."""
-        field = Field()
+        field = Field(features=ctx.features)
         validate_object_meta(scale.metadata, True, name_is_dns_subdomain, field)
         field.child("spec", "replicas").check_non_negative(scale.spec.replicas)
         if field.errors:

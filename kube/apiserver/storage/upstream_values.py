@@ -30,7 +30,7 @@ def kube_apiserver_value_to_json(value: bytes) -> bytes:
         match tree.get("apiVersion"):
             case "apiextensions.k8s.io/v1beta1":
                 _convert_v1beta1_crd_spec_to_v1(tree["spec"])
-            case "apiregistration.k8s.io/v1beta1":
+            case "apiregistration.k8s.io/v1beta1" | "admissionregistration.k8s.io/v1beta1":
                 """Only the apiVersion needs to change, because v1beta1 has the same fields as v1."""
             case _:
                 return value

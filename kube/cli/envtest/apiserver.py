@@ -38,6 +38,8 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
     "request-timeout": {"default": "1m", "type": DURATION, "help": "The time limit of a request."},
     "min-request-timeout": {"default": 1800, "help": "The minimum duration in seconds of a watch without timeoutSeconds."},
     "event-ttl": {"default": "1h", "type": DURATION, "help": "How long Events are kept."},
+    "strict-transport-security-directives": {"default": "", "help": "The directives of the header Strict-Transport-Security: max-age=SECONDS, includeSubDomains, preload."},
+    "service-account-jwks-uri": {"default": "", "help": "The HTTPS URL of the public keys in the OpenID discovery document.  [default: on this server]"},
     "requestheader-client-ca-file": {"type": _FILE, "help": "The CAs of proxies that may name users in headers."},
     "requestheader-allowed-names": {"default": "", "help": "The common names of these proxies.  [default: any]"},
     "requestheader-username-headers": {"default": "", "help": "The headers with the user's name."},
@@ -48,7 +50,7 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
     "proxy-client-key-file": {"type": _FILE, "help": "Its key."},
 }  # fmt: skip
 _LIST_FLAG_SUFFIXES: Final = (
-    "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
+    "-admission-plugins", "-allowed-names", "-directives", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
     "cors-allowed-origins", "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
 """A flag whose name ends in one of these strings takes a list. envtest repeats such a flag for each value."""

@@ -60,8 +60,8 @@ _FIXED_VALUE_FLAGS: Final = """
     egress-selector-config-file= emulation-forward-compatible=false enable-bootstrap-token-auth=true
     enable-garbage-collector=true encryption-provider-config-automatic-reload=false kubernetes-service-node-port=0
     max-connection-bytes-per-sec=0 min-compatibility-version= runtime-config-emulation-forward-compatible=false
-    service-account-extend-token-expiration=true service-account-jwks-uri= service-account-lookup=true
-    service-account-signing-endpoint= storage-backend=etcd3 strict-transport-security-directives= tls-cipher-suites=
+    service-account-extend-token-expiration=true service-account-lookup=true
+    service-account-signing-endpoint= storage-backend=etcd3 tls-cipher-suites=
     tls-curve-preferences= tls-min-version=VersionTLS12 tls-sni-cert-key=
 """
 """Flags that accept only the value listed here. A different value would change what clients see."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 from msgspec.structs import replace
 
+from kube.apimachinery.url import UrlError, parse_url
 from kube.apiserver.authentication.configuration import AnonymousAuthConfig, AnonymousCondition
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authentication.request_header import RequestHeader
@@ -75,6 +76,7 @@ def api_settings_from_flags(flags: Flags) -> dict[str, Any]:
         authentication,
         configuration=configuration,
         other_issuers=flags["other_issuers"],
+        jwks_uri=_validate_jwks_uri(flags["service_account_jwks_uri"]),
         request_header=_build_request_header_config(flags),
         proxy_client=_load_key_pair_from_flags(flags, "proxy-client-cert-file", "proxy-client-key-file"),
     )
@@ -85,6 +87,15 @@ def api_settings_from_flags(flags: Flags) -> dict[str, Any]:
     }
 
 
+def _validate_jwks_uri(text: str) -> str:
+    try:
+        if text and parse_url(text).scheme != "https":
+            raise click.UsageError(f"--service-account-jwks-uri requires https scheme, parsed as: {text}")
+    except UrlError as error:
+        raise click.UsageError(f"--service-account-jwks-uri must be a valid URL: {error}") from None
+    return text
+
+
 def _build_apiserver_tuning(flags: Flags) -> Tuning:
     text = flags["service_node_port_range"].strip()
     if (ports := re.fullmatch(r"(\d+)(?:([-+])(\d+))?", text)) is None:
@@ -92,7 +103,8 @@ def _build_apiserver_tuning(flags: Flags) -> Tuning:
     first, second = int(ports[1]), int(ports[3] or 0)
     values = {name: flags[name] for name in Tuning.__struct_fields__}
     values["service_node_port_range"] = first, second if ports[2] == "-" else first + second
-    values["cors_allowed_origins"] = split_comma_list(flags["cors_allowed_origins"])
+    for name in ("cors_allowed_origins", "strict_transport_security_directives"):
+        values[name] = split_comma_list(flags[name])
     values["event_ttl"] = int(flags["event_ttl"])
     try:
         return Tuning(**values)

@@ -167,7 +167,7 @@ REQUIRED = {"rule": "self.n > 1", "reason": "FieldValueRequired", "fieldPath": "
         (object_of("self.t < timestamp('2020-01-01T00:00:00Z')", t=TIME), {"t": "2020-01-01T00:00:00+01:00"}, None, []),
         (object_of("self.l.all(x, x.foo__dash__bar == x.namespace)", l=list_of(object_of(**{"foo-bar": TEXT, "namespace": TEXT}))), {"l": [{"foo-bar": "a", "namespace": "a"}]}, None, []),
         (object_of("!has(self.a)", a={**TEXT, "nullable": True}), {"a": None}, None, []),
-        ({"type": "object", "items": object_of("self.n > 1", n=NUMBER)}, [{"n": 0}], None, []),
+        ({"type": "object", "items": object_of("self.n > 1", n=NUMBER)}, [{"n": 0}], None, ['spec[0]: Invalid value: "object": rule compiler initialization error: failed to convert to declType for CEL validation rules']),
         ({"type": "object", "items": object_of("self.n > 1", n=NUMBER)}, {"a": {"n": 0}}, None, []),
         (object_of("self.p > 5", p={"x-kubernetes-int-or-string": True}), {"p": 6}, None, []),
         (object_of("self.f / 2.0 == 0.5", f={"type": "number"}), {"f": 1}, None, []),

@@ -346,7 +346,7 @@ GATES = {
         Case([pod("tolerations: [{key: a, operator: Gt, value: '1'}]")], None, "Unsupported value"),
     ]),
     "TokenRequestServiceAccountUIDValidation": Gate("1.37", [
-        Case([post(ACCOUNTS, "{}"), post(f"{ACCOUNTS}/NAME/token", "metadata: {name: NAME, uid: a}")], "does not match"),
+        Case([post(ACCOUNTS, "{}"), post(f"{ACCOUNTS}/NAME/token", "metadata: {name: NAME, uid: a}")], "cannot be fulfilled", "is not enabled"),
     ]),
     "UserNamespacesHostNetworkSupport": Gate("1.37", [Case([pod("hostUsers: false, hostNetwork: true")], None, "when `hostUsers` is false")]),
 }  # fmt: skip

@@ -13,6 +13,7 @@ import pytest
 
 from kube import Cluster
 from kube.api.types.authentication_v1 import UserInfo
+from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.tuning import Tuning
 
@@ -145,6 +146,24 @@ async def test_only_an_allowed_origin_gets_cors_headers_and_a_preflight_without_
             async with http.request(method, path, headers=headers | {"Origin": origin}) as response:
                 assert response.status == status
                 assert response.headers.get("Access-Control-Allow-Origin") == (origin if is_allowed else None)
+
+
+async def test_successes_and_errors_have_the_hsts_header_if_it_is_configured():
+    async with serving(tuning=Tuning(strict_transport_security_directives=("max-age=9", "preload"))) as (
+        _,
+        http,
+    ):
+        for headers in (ADMIN, {"Authorization": "Bearer wrong"}):
+            async with http.get(MAPS, headers=headers) as response:
+                assert response.headers["Strict-Transport-Security"] == "max-age=9; preload"
+
+
+async def test_the_openid_document_names_the_configured_url_of_the_keys():
+    async with (
+        serving(authentication=AuthenticationOptions(jwks_uri="https://keys.example/jwks")) as (_, http),
+        http.get("/.well-known/openid-configuration", headers=ADMIN) as response,
+    ):
+        assert (await response.json())["jwks_uri"] == "https://keys.example/jwks"
 
 
 @pytest.mark.parametrize("pattern", ["localhost", "*", "", "^(a$"])

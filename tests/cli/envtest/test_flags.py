@@ -60,7 +60,9 @@ def read(*flags: str) -> dict[str, Any]:
         ("--service-node-port-range=9-1", "--service-node-port-range: 9-1"),
         ("--tls-min-version=VersionTLS13", "--tls-min-version can only be"),
         (f"--tls-cert-file={os.devnull}", "--tls-private-key-file must be given together"),
-        ("--service-account-jwks-uri=https://a", "--service-account-jwks-uri"),
+        ("--service-account-jwks-uri=http://a", "--service-account-jwks-uri requires https"),
+        ("--service-account-jwks-uri=https://a:b", "--service-account-jwks-uri must be a valid URL"),
+        ("--strict-transport-security-directives=preload,age=1", "directives has 'age=1'"),
     ],
 )
 def test_what_cannot_be_honoured_is_refused_by_name(flags: str, message: str) -> None:
@@ -122,6 +124,13 @@ def test_the_level_of_the_log_is_read_in_each_of_its_forms(flags: str) -> None:
 )
 def test_flags_are_parsed_as_pflag_does(flags: str, name: str, value: object) -> None:
     assert parse(*flags.split())[name] == value
+
+
+def test_the_hsts_directives_and_the_url_of_the_keys_reach_the_cluster() -> None:
+    hsts = "--strict-transport-security-directives"
+    found = read(f"{hsts}=max-age=9", f"{hsts}=preload", "--service-account-jwks-uri=https://a/b")
+    assert found["tuning"].strict_transport_security_directives == ("max-age=9", "preload")
+    assert found["authentication"].jwks_uri == "https://a/b"
 
 
 def test_tuning_flags_reach_the_cluster() -> None:

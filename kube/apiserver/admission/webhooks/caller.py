@@ -1,6 +1,7 @@
 """Calls an admission webhook and allows or rejects the request based on its response or failure policy."""
 
 from functools import partial
+from math import ceil
 from typing import Final, Literal
 
 from kube.apimachinery.errors import bad_request, internal_error
@@ -48,7 +49,7 @@ class WebhookCaller:
             if ctx.dry_run and hook.webhook.side_effects not in _DRY_RUN_SAFE_SIDE_EFFECTS:
                 code, error = 0, SERVER_ERROR
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
-            verdict = await self._send_review(hook, versioned)
+            verdict = await self._send_review(hook, versioned, ctx.observation and ctx.observation.deadline)
             response = verdict.response
             for key, value in response.audit_annotations.items():
                 ctx.annotate(f"{hook.name}/{key}", value)
@@ -75,19 +76,21 @@ class WebhookCaller:
         return verdict
 
     async def _send_review(
-        self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest
+        self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest, deadline: float | None
     ) -> ReviewResult:
         """Sends an AdmissionReview and returns the webhook's response. Raises ReviewError or OutgoingRequestError."""
         webhook = hook.webhook
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()
         seconds = webhook.timeout_seconds or _DEFAULT_TIMEOUT_SECONDS
+        # The webhook learns how much time it really has.
+        left = seconds if deadline is None else max(1, min(seconds, ceil(deadline - self._clock.monotonic())))
         body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
         try:
             response = await self._client.request(
                 hook.target,
                 "POST",
-                path=f"?timeout={seconds}s",
+                path=f"?timeout={left}s",
                 headers=_JSON_HEADERS,
                 body=body,
                 seconds=seconds,

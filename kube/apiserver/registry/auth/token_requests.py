@@ -70,9 +70,15 @@ class TokenRest(CreateOnlyRestHandler):
             raise invalid_object(KIND, name, [invalid(Path("metadata").child("name"), meta.name, why)])
         account: ServiceAccount = await self._get_object(ctx, "serviceaccounts", name)
         uid = account.metadata.uid
-        if meta.uid not in ("", uid) and "TokenRequestServiceAccountUIDValidation" in ctx.features:
+        if meta.uid not in ("", uid):
             why = f"the UID in the token request ({meta.uid}) does not match the UID of the service account ({uid})"
-            raise _conflict_error("authentication.k8s.io", "TokenRequest", name, why)
+            if "TokenRequestServiceAccountUIDValidation" in ctx.features:
+                raise _conflict_error("authentication.k8s.io", "TokenRequest", name, why)
+            if "1.34" in ctx.features:
+                ctx.warn(
+                    f"{why} but TokenRequestServiceAccountUIDValidation is not enabled. "
+                    "In the future, this will return a conflict error"
+                )
         meta = replace(
             meta,
             name=name,

@@ -39,7 +39,7 @@ class BindingRest(CreateOnlyRestHandler):
         """Validates the Binding. As upstream, an invalid Binding raises ApiError 500."""
         if ctx.name not in ("", binding.metadata.name):
             raise bad_request("name in URL does not match name in Binding object")
-        field = Field()
+        field = Field(features=ctx.features)
         validate_binding(binding, field)
         if field.errors:
             raise ApiError(500, "", aggregate_error_messages(field.errors))

@@ -100,16 +100,17 @@ def _bump_generation_if_changed(new: Pod, old: Pod) -> Pod:
 
 class PodStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps the old owner references. Also keeps the QoS class, observed generations and ResourceClaim
-        statuses if the new status omits them.
+        """Keeps the old owner references. Also keeps the QoS class, observed generations and, since 1.37,
+        ResourceClaim statuses if the new status omits them.
         """
         meta = new.metadata
         if meta.owner_references != old.metadata.owner_references:
             meta = replace(meta, owner_references=old.metadata.owner_references)
-        return replace(old, metadata=meta, status=_preserve_omitted_status(new.status, old.status))
+        status = _preserve_omitted_status(new.status, old.status, keeps_claims="1.37" in ctx.features)
+        return replace(old, metadata=meta, status=status)
 
 
-def _preserve_omitted_status(new: PodStatus, old: PodStatus) -> PodStatus:
+def _preserve_omitted_status(new: PodStatus, old: PodStatus, *, keeps_claims: bool) -> PodStatus:
     changes: dict[str, Any] = {}
     if not new.qos_class and old.qos_class:
         changes["qos_class"] = old.qos_class
@@ -117,9 +118,13 @@ def _preserve_omitted_status(new: PodStatus, old: PodStatus) -> PodStatus:
         changes["observed_generation"] = old.observed_generation
     if new.resource_claim_statuses is EXPLICIT_EMPTY:
         changes["resource_claim_statuses"] = ()
-    elif old.resource_claim_statuses and not new.resource_claim_statuses:
+    elif keeps_claims and old.resource_claim_statuses and not new.resource_claim_statuses:
         changes["resource_claim_statuses"] = old.resource_claim_statuses
-    if old.extended_resource_claim_status is not None and new.extended_resource_claim_status is None:
+    if (
+        keeps_claims
+        and old.extended_resource_claim_status is not None
+        and new.extended_resource_claim_status is None
+    ):
         changes["extended_resource_claim_status"] = old.extended_resource_claim_status
     conditions = _preserve_observed_generations(new.conditions, old.conditions)
     if conditions is not new.conditions:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.helpers.services import CLUSTER_IP_NONE, EXTERNAL_NAME
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.core_v1 import ServiceSpec
 from kube.api.validation.checks import is_ipv6
 from kube.api.validation.service_ips import validate_cluster_ips
@@ -25,7 +26,11 @@ _POLICY: Final = _SPEC.child("ipFamilyPolicy")
 
 
 def default_ip_families(
-    spec: ServiceSpec, old: ServiceSpec | None, name: str, configured: tuple[str, ...]
+    spec: ServiceSpec,
+    old: ServiceSpec | None,
+    name: str,
+    configured: tuple[str, ...],
+    features: EnabledFeatureGates,
 ) -> ServiceSpec:
     """Returns the spec with ipFamilyPolicy and ipFamilies defaulted. ``configured`` lists the cluster's IP
     families, primary first.
@@ -42,9 +47,11 @@ def default_ip_families(
     if policy is None:
         policy = REQUIRE_DUAL if selectorless else SINGLE
     spec = replace(spec, ip_family_policy=policy)
-    field = Field()
-    validate_cluster_ips(spec, field.child("spec"))
-    errors = field.errors
+    errors = _cluster_ip_errors(spec, features)
+    if errors and old is not None:
+        # An address that was stored without StrictIPCIDRValidation stays valid.
+        known = _cluster_ip_errors(old, features)
+        errors = [each for each in errors if each not in known]
     if errors:
         raise invalid_object("Service", name, errors)
     changes: dict[str, Any] = _single_stack_downgrade_changes(spec, old, policy, errors)
@@ -127,3 +134,9 @@ def _check_families_configured(
         if family not in configured:
             where = _SPEC.child("ipFamilies").index(at)
             errors.append(invalid(where, family, "not configured on this cluster"))
+
+
+def _cluster_ip_errors(spec: ServiceSpec, features: EnabledFeatureGates) -> list[FieldError]:
+    field = Field(features=features)
+    validate_cluster_ips(spec, field.child("spec"))
+    return field.errors

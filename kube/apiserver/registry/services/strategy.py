@@ -50,18 +50,22 @@ class ServiceStrategy(Strategy):
         operation = AllocationTransaction(self._allocator, ctx, new)
         undo.append(operation.rollback)
         if old is None:
-            spec = default_ip_families(_normalize_cluster_ips(new.spec), None, name, self.ips.families)
+            spec = default_ip_families(
+                _normalize_cluster_ips(new.spec), None, name, self.ips.families, ctx.features
+            )
             spec = await _allocate_cluster_ips(spec, operation, name)
             spec = _allocate_node_ports(spec, operation, name)
         else:
             spec = _normalize_updated_cluster_ips(_keep_allocated_values(new.spec, old.spec), old.spec)
-            spec = default_ip_families(spec, old.spec, name, self.ips.families)
+            spec = default_ip_families(spec, old.spec, name, self.ips.families, ctx.features)
             if not _needs_cluster_ip(old.spec):
                 spec = await _allocate_cluster_ips(spec, operation, name)
             elif len(spec.ip_families) > len(old.spec.ip_families) == 1:
                 spec = await _allocate_cluster_ips(spec, operation, name, held=1)
             spec = _update_node_ports(spec, old.spec, operation, name)
         spec = _allocate_health_check_port(spec, None if old is None else old.spec, operation)
+        if spec.type == services.EXTERNAL_NAME:  # upstream accepts the field, but never returns it
+            spec = replace(spec, internal_traffic_policy=None)
         return replace(new, spec=spec)
 
     def prepare_for_update(self, ctx: Context, new: Service, old: Service) -> Service:
@@ -123,9 +127,11 @@ def _normalize_cluster_ips(spec: ServiceSpec) -> ServiceSpec:
 
 
 def _normalize_updated_cluster_ips(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """If the client changed clusterIP but not clusterIPs, updates clusterIPs to match."""
+    """If the client changed clusterIP but not clusterIPs, updates clusterIPs to match. If it only omitted
+    clusterIPs, they are kept.
+    """
     if new.cluster_ip == old.cluster_ip:
-        return new
+        return new if new.cluster_ips else replace(new, cluster_ips=old.cluster_ips)
     if old.cluster_ip and not new.cluster_ip:
         return replace(new, cluster_ips=()) if new.cluster_ips == old.cluster_ips else new
     if new.cluster_ips == old.cluster_ips:
@@ -137,10 +143,7 @@ def _keep_allocated_values(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
     """Returns the new spec with the previously allocated values that the client omitted."""
     changes: dict[str, Any] = {}
     if _needs_cluster_ip(old) and _needs_cluster_ip(new):
-        ip = new.cluster_ip or old.cluster_ip
-        changes["cluster_ip"] = ip
-        if not new.cluster_ips and ip == old.cluster_ip:
-            changes["cluster_ips"] = old.cluster_ips
+        changes["cluster_ip"] = new.cluster_ip or old.cluster_ip
     if _needs_node_port(old) and _needs_node_port(new):
         changes["ports"] = _keep_allocated_node_ports(new.ports, old.ports)
     if _needs_health_port(old) and _needs_health_port(new) and not new.health_check_node_port:
