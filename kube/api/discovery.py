@@ -103,7 +103,7 @@ class DiscoveryDocuments:
     def _discoverable_resources(self, group: str, version: str) -> tuple[Resource, ...]:
         return tuple(
             resource
-            for resource in self._table.resources_in_group_version(group, version)
+            for resource in self._table.unshadowed_resources(group, version)
             if resource.discovery_verbs
         )
 

@@ -32,10 +32,16 @@ class Server:
         self.cluster, self._http = cluster, http
         self.warnings = []
 
-    async def __call__(self, method, path, body=None, *, status=None, content_type=None):
+    async def __call__(
+        self, method, path, body=None, *, status=None, content_type=None, token="root", accept="*/*"
+    ):
         """Returns the response's JSON. Without ``status``, the request must succeed."""
         default = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"Authorization": "Bearer root", "Content-Type": content_type or default}
+        headers = {
+            "Authorization": f"Bearer {token}",
+            "Accept": accept,
+            "Content-Type": content_type or default,
+        }
         data = body if isinstance(body, str | None) else json.dumps(body)
         async with self._http.request(method, path, data=data, headers=headers) as response:
             text = await response.text()
@@ -54,11 +60,11 @@ class Server:
 
 
 @asynccontextmanager
-async def serving(**settings):
+async def serving(controllers=(), **settings):
     async with (
         Cluster(
             nodes=0,
-            controllers=(),
+            controllers=controllers,
             scheduler=False,
             listen=("127.0.0.1", 0),
             tokens={"root": UserInfo(username="root", groups=("system:masters",))},
@@ -243,3 +249,82 @@ async def test_a_missing_public_info_binding_inherits_the_subjects_of_discovery(
     async with serving(snapshot=snapshot) as server:
         restored = await server("GET", f"{BINDINGS}/system:public-info-viewer")
     assert restored["subjects"] == discovery["subjects"]
+
+
+async def test_a_deletion_timestamp_is_ignored_in_the_status_of_a_pod(server):
+    await server("POST", PODS, POD)
+    pod = await server(
+        "PATCH", f"{PODS}/a/status", {"metadata": {"deletionTimestamp": "2020-01-01T00:00:00Z"}}
+    )
+    assert "deletionTimestamp" not in pod["metadata"]
+
+
+async def test_a_generated_legacy_token_works_with_a_warning_unless_it_has_an_invalid_since_date():
+    async with serving(controllers=("serviceaccount-token",)) as server:
+        await server("POST", f"{CORE}/serviceaccounts", NAMED | {"secrets": [{"name": "a"}]})
+        meta = {"name": "a", "annotations": {"kubernetes.io/service-account.name": "a"}}
+        await server(
+            "POST", f"{CORE}/secrets", {"metadata": meta, "type": "kubernetes.io/service-account-token"}
+        )
+        async with asyncio.timeout(60):
+            while "data" not in (secret := await server("GET", f"{CORE}/secrets/a")):
+                pass
+        token = base64.b64decode(secret["data"]["token"]).decode()
+        for date, status in (("2020-01-01", 401), ("", 200)):
+            labels = {"kubernetes.io/legacy-token-invalid-since": date}
+            await server("PATCH", f"{CORE}/secrets/a", {"metadata": {"labels": labels}})
+            await server("GET", "/api", status=status, token=token)
+        assert "Use tokens from the TokenRequest API" in server.warnings[0]
+
+
+async def test_an_invalid_continue_token_is_reported_before_an_invalid_resource_version(server):
+    refused = await server("GET", f"{MAPS}?continue=x&resourceVersion=x", status=400)
+    assert "continue key is not valid" in refused["message"]
+
+
+async def test_a_duplicate_key_in_a_strict_apply_has_the_words_of_the_version():
+    async with serving(kubernetes_version="1.36") as server:
+        body = "apiVersion: v1\nkind: ConfigMap\nkind: ConfigMap\n"
+        path = f"{MAPS}/a?fieldManager=a&fieldValidation=Strict"
+        refused = await server("PATCH", path, body, status=400, content_type="application/apply-patch+yaml")
+    assert refused["message"].startswith("error strict decoding YAML: ")
+
+
+async def create_crd(server, group):
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    metadata = {"name": f"things.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved"}}
+    spec = CRD_SPEC | {"group": group, "versions": [VERSION | {"schema": schema}]}
+    await server("POST", CRDS, {"metadata": metadata, "spec": spec})
+    await server.wait_for_condition(f"{CRDS}/things.{group}", "Established")
+
+
+async def test_discovery_lists_no_crd_in_a_built_in_group_version(server):
+    await create_crd(server, "policy.k8s.io")
+    await create_crd(server, "node.k8s.io")
+    for group, expected in (("policy.k8s.io", "things"), ("node.k8s.io", "runtimeclasses")):
+        assert [each["name"] for each in (await server("GET", f"/apis/{group}/v1"))["resources"]] == [
+            expected
+        ]
+
+
+async def test_a_crd_does_not_hide_that_the_extension_server_of_its_version_is_unreachable(server):
+    await create_crd(server, "a.example")
+    path = "/apis/apiregistration.k8s.io/v1/apiservices/v1.a.example?fieldManager=a&force=true"
+    service = {"name": "a", "namespace": "default"}
+    spec = {
+        "group": "a.example",
+        "version": "v1",
+        "groupPriorityMinimum": 1,
+        "versionPriority": 1,
+        "service": service,
+    }
+    body = {
+        "apiVersion": "apiregistration.k8s.io/v1",
+        "kind": "APIService",
+        "metadata": {"name": "v1.a.example"},
+    }
+    await server("PATCH", path, body | {"spec": spec}, content_type="application/apply-patch+yaml")
+    accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+    async with asyncio.timeout(60):
+        while '"Stale"' not in json.dumps(await server("GET", "/apis", accept=accept)):
+            pass

@@ -43,7 +43,8 @@ class ResourceTable:
         self._words: dict[str, tuple[Resource, ...]] | None = None
         self._groups: tuple[GroupInfo, ...] | None = None
         self._builtin: frozenset[tuple[str, str, str]] = frozenset()
-        self._announced: set[tuple[str, str]] = set()
+        self._announced: dict[tuple[str, str], frozenset[str]] = {}
+        """Maps each group version of an extension server to the plurals that it is known to serve."""
         for resource in resources:
             self._put(resource)
         self._builtin = frozenset(self._resources)
@@ -117,6 +118,15 @@ class ResourceTable:
         ]
         return tuple(sorted(resources, key=lambda resource: resource.plural))
 
+    def unshadowed_resources(self, group: str, version: str) -> tuple[Resource, ...]:
+        """Returns what discovery lists. A group version has one owner: an extension server, or else the
+        built-in resources, or else CRDs.
+        """
+        resources = self.resources_in_group_version(group, version)
+        if (remote := self._announced.get((group, version))) is not None:
+            return tuple(each for each in resources if each.plural in remote)
+        return tuple(each for each in resources if each.gvr in self._builtin) or resources
+
     def has_builtin_group(self, group: str) -> bool:
         """Returns whether the server serves any built-in resource in this API group."""
         return any(gvr[0] == group and gvr in self._resources for gvr in self._builtin)
@@ -188,12 +198,19 @@ class ResourceTable:
     ) -> None:
         """Lists a group version in discovery, even if its resources are not known yet."""
         self._priorities[group, version] = group_priority, version_priority
-        self._announced.add((group, version))
+        self._announced.setdefault((group, version), frozenset())
         self._invalidate_caches()
+
+    def set_remote_resources(self, group: str, version: str, plurals: Iterable[str]) -> None:
+        """Records what the extension server of a registered group version serves."""
+        known = frozenset(plurals)
+        if self._announced.get((group, version), known) != known:
+            self._announced[group, version] = known
+            self._invalidate_caches()
 
     def unregister_group_version(self, group: str, version: str) -> None:
         """Reverts ``register_group_version`` for a group version."""
-        self._announced.discard((group, version))
+        self._announced.pop((group, version), None)
         self._priorities.pop((group, version), None)
         self._invalidate_caches()
 

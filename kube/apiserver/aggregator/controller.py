@@ -264,6 +264,7 @@ class Aggregator:
                 for resource in remote_resources.resources_from_discovery(*group_version, found)
             }
         )
+        table.set_remote_resources(*group_version, resources)
         for resource in table.resources_in_group_version(*group_version):
             if (
                 isinstance(resource, remote_resources.RemoteResource)

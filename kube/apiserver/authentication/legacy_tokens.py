@@ -84,7 +84,7 @@ class LegacyTokenAuthenticator:
             raise InvalidCredentialsError("Token does not match server's copy")
         account = await self._get_service_account(claims)
         await self._update_last_used(secret)
-        if INVALID_SINCE in secret.metadata.labels:
+        if secret.metadata.labels.get(INVALID_SINCE):
             self._metrics.invalidated.inc()
             raise InvalidCredentialsError(_invalidated_token_message(claims))
         is_automatic = any(reference.name == claims.secret for reference in account.secrets)

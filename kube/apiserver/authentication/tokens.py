@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from hashlib import blake2s
 
+from msgspec.structs import replace
+
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apiserver.authentication.interface import (
@@ -47,7 +49,7 @@ class BearerAuthenticator:
             if found.audiences is not None or not audiences:
                 return found
             if common := tuple(each for each in self.audiences if each in audiences):
-                return TokenAuthenticationResult(found.user, common)
+                return replace(found, audiences=common)
         raise InvalidCredentialsError(aggregate_error_messages(("invalid bearer token", *complaints)))
 
 

@@ -79,7 +79,8 @@ class ParsedApplyRequest:
         """Warns about duplicate keys in the body, or raises ApiError (400) in strict mode."""
         for text in self._repeated:
             if self._mode == STRICT:
-                raise bad_request(f"error strict decoding patch: error converting YAML to JSON: {text}")
+                subject = "patch" if "1.37" in ctx.features else "YAML"
+                raise bad_request(f"error strict decoding {subject}: error converting YAML to JSON: {text}")
             if self._mode == WARN:
                 for warning in duplicate_key_warnings(text):
                     ctx.warn(warning)

@@ -84,21 +84,30 @@ class _MediaRange(Struct, frozen=True):
 
 
 def negotiate(
-    accept: str, *, streaming: bool = False, transforms: bool = True, protobuf: bool = True
+    accept: str,
+    *,
+    streaming: bool = False,
+    transforms: bool = True,
+    protobuf: bool = True,
+    binary: bool = True,
 ) -> ResponseRepresentation:
     """Returns the response format that best matches the Accept header. Raises ApiError 406.
 
     Set `streaming` for a watch, which cannot use YAML. Pass `transforms=False` if the response cannot be a
-    Table, as with a Status. Pass `protobuf=False` for custom resources.
+    Table, as with a Status. Pass `protobuf=False` for custom resources, whose metadata alone can still be sent
+    as protobuf, and also `binary=False` if the connection can't carry that.
     """
     if not accept:
         return PLAIN_JSON
     offered = _OFFERED_MEDIA_TYPES[protobuf, streaming]
-    found = _find_representation(accept, offered, transforms)
-    if found is None:
-        served = any(clause.matches(name) for clause in parse_accept(accept) for name in MEDIA_TYPES)
-        raise not_acceptable(offered) if served else _not_acceptable_error(offered)
-    return found
+    found = _find_representation(accept, offered, transforms, binary)
+    if found is not None:
+        return found
+    if streaming:  # upstream negotiates as for a list first, and only then for the stream
+        negotiate(accept, transforms=transforms, protobuf=protobuf, binary=binary)
+        raise not_acceptable([f"{name};stream=watch" for name in (JSON, PROTOBUF) if binary or name == JSON])
+    served = any(clause.matches(name) for clause in parse_accept(accept) for name in MEDIA_TYPES)
+    raise not_acceptable(offered) if served else _not_acceptable_error(offered)
 
 
 def _not_acceptable_error(offered: Sequence[str]) -> ApiError:
@@ -117,10 +126,11 @@ def negotiate_error_format(accept: str) -> ResponseRepresentation:
 
 @memoize(256)
 def _find_representation(
-    accept: str, offered: tuple[str, ...], transforms: bool
+    accept: str, offered: tuple[str, ...], transforms: bool, binary: bool = True
 ) -> ResponseRepresentation | None:
     for clause in parse_accept(accept):
-        for media_type in offered:
+        is_transform = binary and any(name == "as" for name, _ in clause.parameters)
+        for media_type in (*offered, PROTOBUF) if is_transform else offered:
             if clause.matches(media_type):
                 found = _format_for_accept_clause(clause, media_type, transforms)
                 if found is not None:
@@ -136,11 +146,12 @@ def _format_for_accept_clause(
     pretty = given.get("pretty") == "1"
     if given.get("stream", "watch") != "watch":
         return None
-    if "as" not in given or not transforms:
-        return ResponseRepresentation(media, pretty=pretty) if "as" not in given else None
+    if not (given.get("as") or given.get("g") or given.get("v")):
+        return ResponseRepresentation(media, pretty=pretty)
     version = given.get("v", "")
     if (
-        given["as"] not in _TRANSFORM_KINDS
+        not transforms
+        or given.get("as") not in _TRANSFORM_KINDS
         or given.get("g") != "meta.k8s.io"
         or version not in _META_VERSIONS
     ):

@@ -181,7 +181,9 @@ class ResourceRequestHandler:
 
             validate_websocket_handshake(request)
         protobuf = not websocket and _supports_protobuf(route.resource)
-        form = self._with_release(negotiate(request.header("Accept"), streaming=True, protobuf=protobuf))
+        form = self._with_release(
+            negotiate(request.header("Accept"), streaming=True, protobuf=protobuf, binary=not websocket)
+        )
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
         # Validate the resourceVersion before the stream starts, while an error can still be an HTTP status.

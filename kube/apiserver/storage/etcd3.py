@@ -196,9 +196,10 @@ class Etcd3Storage:
         """
         selection = options.selection
         scope = self.prefix + selection.namespace.encode() + b"/" if selection.namespace else self.prefix
-        start, revision = scope, self._get_list_revision(options)
         if options.continue_:
             start, revision = self._decode_continue_token(options, scope)
+        else:
+            start, revision = scope, self._get_list_revision(options)
         if selection.name:
             start = scope + selection.name.encode()
         try:

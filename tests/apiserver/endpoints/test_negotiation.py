@@ -52,7 +52,7 @@ def test_accept(accept, expected):
 @pytest.mark.parametrize(
     "accept",
     ["text/plain", "application/vnd.kubernetes.protobuf;as=Table;g=meta.k8s.io;v=v1", "application/json;as=Chair;v=v1;g=meta.k8s.io", "application/json;q=0",
-     "application/json;as=Table;g=meta.k8s.io", ",", "application/json;stream=x"],
+     "application/json;as=Table;g=meta.k8s.io", ",", "application/json;stream=x", "application/json;g=meta.k8s.io;v=v1"],
 )  # fmt: skip
 def test_what_cannot_be_had_is_406(accept):
     with pytest.raises(ApiError) as caught:
@@ -76,7 +76,7 @@ def test_a_watch_is_never_yaml():
     assert negotiate("application/yaml,*/*;q=0.1", streaming=True) == PLAIN_JSON
     with pytest.raises(
         ApiError,
-        match=r"^only the following media types are accepted: application/json, application/vnd.kubernetes.protobuf$",
+        match=r"^only the following media types are accepted: application/json;stream=watch, application/vnd.kubernetes.protobuf;stream=watch$",
     ):
         negotiate("application/yaml", streaming=True)
 
@@ -134,3 +134,12 @@ def test_patches():
 @given(st.text(alphabet='application/jsonyaml;,=*q.01 "asTableg', max_size=60))
 def test_any_header_is_understood_or_refused(accept):
     assert negotiate_error_format(accept).content_type in ("application/json", "application/yaml")
+
+
+@pytest.mark.parametrize("streaming", [False, True])
+def test_only_the_metadata_of_a_custom_resource_can_be_protobuf(streaming):
+    accept = "application/vnd.kubernetes.protobuf{},application/json"
+    metadata = accept.format(";as=PartialObjectMetadata;g=meta.k8s.io;v=v1")
+    assert negotiate(metadata, streaming=streaming, protobuf=False).media == "protobuf"
+    assert negotiate(metadata, streaming=streaming, protobuf=False, binary=False) == PLAIN_JSON
+    assert negotiate(accept.format(""), streaming=streaming, protobuf=False) == PLAIN_JSON

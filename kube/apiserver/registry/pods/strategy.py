@@ -100,12 +100,14 @@ def _bump_generation_if_changed(new: Pod, old: Pod) -> Pod:
 
 class PodStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps the old owner references. Also keeps the QoS class, observed generations and, since 1.37,
+        """Keeps the old owner references and deletion timestamp. Also keeps the QoS class, observed generations and, since 1.37,
         ResourceClaim statuses if the new status omits them.
         """
         meta = new.metadata
         if meta.owner_references != old.metadata.owner_references:
             meta = replace(meta, owner_references=old.metadata.owner_references)
+        if meta.deletion_timestamp != old.metadata.deletion_timestamp:
+            meta = replace(meta, deletion_timestamp=old.metadata.deletion_timestamp)
         status = _preserve_omitted_status(new.status, old.status, keeps_claims="1.37" in ctx.features)
         return replace(old, metadata=meta, status=status)
 
