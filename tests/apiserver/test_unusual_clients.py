@@ -20,6 +20,8 @@ CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 THINGS = "/apis/a.example/v1/things"
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
+API_SERVICE = "/apis/apiregistration.k8s.io/v1/apiservices/v1.a.example"
+AUTOMANAGED = "kube-aggregator.kubernetes.io/automanaged"
 NAMED = {"metadata": {"name": "a"}}
 POD = NAMED | {"spec": {"containers": [{"name": "a", "image": "a"}]}}
 THING = NAMED | {"apiVersion": "a.example/v1", "kind": "Thing"}
@@ -307,24 +309,63 @@ async def test_discovery_lists_no_crd_in_a_built_in_group_version(server):
         ]
 
 
-async def test_a_crd_does_not_hide_that_the_extension_server_of_its_version_is_unreachable(server):
-    await create_crd(server, "a.example")
-    path = "/apis/apiregistration.k8s.io/v1/apiservices/v1.a.example?fieldManager=a&force=true"
+async def redirect_api_service(server, labels, priority=1):
+    """Points the APIService of a.example/v1 to a Service that does not exist."""
     service = {"name": "a", "namespace": "default"}
     spec = {
         "group": "a.example",
         "version": "v1",
-        "groupPriorityMinimum": 1,
+        "groupPriorityMinimum": priority,
         "versionPriority": 1,
         "service": service,
     }
-    body = {
-        "apiVersion": "apiregistration.k8s.io/v1",
-        "kind": "APIService",
-        "metadata": {"name": "v1.a.example"},
-    }
-    await server("PATCH", path, body | {"spec": spec}, content_type="application/apply-patch+yaml")
+    body = {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "spec": spec}
+    body["metadata"] = {"name": "v1.a.example", "labels": labels}
+    path = f"{API_SERVICE}?fieldManager=a&force=true"
+    return await server("PATCH", path, body, content_type="application/apply-patch+yaml")
+
+
+async def test_an_unreachable_extension_server_is_stale_despite_a_crd_and_never_the_first_group(server):
+    await create_crd(server, "a.example")
+    await redirect_api_service(server, {AUTOMANAGED: "false"}, priority=20000)
     accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     async with asyncio.timeout(60):
-        while '"Stale"' not in json.dumps(await server("GET", "/apis", accept=accept)):
+        while '"Stale"' not in json.dumps(found := await server("GET", "/apis", accept=accept)):
             pass
+    assert [each["metadata"]["name"] for each in found["items"][:2]] == [
+        "apiregistration.k8s.io",
+        "a.example",
+    ]
+
+
+async def test_the_automanaged_api_service_of_a_crd_becomes_local_again(server):
+    await create_crd(server, "a.example")
+    changed = await redirect_api_service(server, {AUTOMANAGED: "true"})
+    async with asyncio.timeout(60):
+        while (found := await server("GET", API_SERVICE))["spec"].get("service"):
+            pass
+    assert found["metadata"]["uid"] == changed["metadata"]["uid"]
+
+
+@pytest.mark.parametrize(
+    ("key", "path", "kind", "spec"),
+    [
+        ("services/specs", SERVICES, "Service", {"clusterIP": "10.96.0.9", "ports": [{"port": 80}]}),
+        ("persistentvolumeclaims", f"{CORE}/persistentvolumeclaims", "PersistentVolumeClaim", {
+            "accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "1G"}},
+            "dataSource": {"kind": "PersistentVolumeClaim", "name": "b"},
+        }),
+    ],
+)  # fmt: skip
+async def test_an_object_from_before_cluster_ips_or_data_source_ref_can_be_updated(
+    server, key, path, kind, spec
+):
+    stored = {
+        "apiVersion": "v1",
+        "kind": kind,
+        "metadata": {"name": "a", "namespace": "default"},
+        "spec": spec,
+    }
+    await server.cluster.store.put(f"/registry/{key}/default/a".encode(), json.dumps(stored).encode())
+    assert {"clusterIPs", "dataSourceRef"} & (await server("PUT", f"{path}/a", stored))["spec"].keys()

@@ -241,9 +241,10 @@ class ResourceTable:
             )
         )
 
-    def _group_sort_key(self, group: GroupInfo) -> tuple[bool, int, str]:
+    def _group_sort_key(self, group: GroupInfo) -> tuple[bool, bool, int, str]:
+        """As upstream, no priority puts a group before the core group or apiregistration.k8s.io."""
         priority = max(self._group_and_version_priority(group.name, version)[0] for version in group.versions)
-        return (group.name != "", -priority, group.name)
+        return (group.name != "", group.name != "apiregistration.k8s.io", -priority, group.name)
 
     def _sorted_resources(self) -> list[Resource]:
         order = {group_version: at for at, group_version in enumerate(self.group_versions())}

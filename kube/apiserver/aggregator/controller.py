@@ -7,6 +7,8 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
@@ -146,7 +148,7 @@ class Aggregator:
         remote = {
             (service.spec.group, service.spec.version): service
             for service in stored.values()
-            if service.spec.service is not None
+            if service.spec.service is not None and service.metadata.labels.get(AUTOMANAGED) != "true"
         }
         self._sync_extension_servers(remote)
         # Create no APIService for built-in substitutes such as metrics.k8s.io. The real extension server must
@@ -162,8 +164,13 @@ class Aggregator:
             *(self._write_unless_already_done(partial(self._add, service)) for service in new)
         )
         for name, service in stored.items():
-            if name not in wanted and service.metadata.labels.get(AUTOMANAGED) == "true":
+            if service.metadata.labels.get(AUTOMANAGED) != "true":
+                continue
+            if name not in wanted:
                 await self._write_unless_already_done(partial(self._client.delete, APIService, name))
+            elif service.spec.service is not None:  # a CRD's APIService stays local while it has this label
+                local = replace(service, spec=wanted[name].spec)
+                await self._write_unless_already_done(partial(self._client.update, local))
 
     @staticmethod
     async def _write_unless_already_done(call: Callable[[], Awaitable[object]]) -> None:

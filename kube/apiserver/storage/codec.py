@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ObjectHandler
-from kube.api.types.core_v1 import Pod, PodSpec
+from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, PodSpec, Service, TypedObjectReference
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import DecodeError, encode, encode_into
 from kube.apiserver.storage.nil_lists import empty_lists_to_null, nulls_to_zero_values
@@ -73,4 +73,18 @@ class Codec:
             # A field whose feature gate is off gets no default.
             obj = gated_fields.disabled_field_matcher(obj.__class__, self._features).drop_from(obj, read)
             obj = read if obj == read else obj
+        if obj.__class__ in (Service, PersistentVolumeClaim):
+            obj = _add_successor_fields(obj)
         return obj, is_own and obj is read
+
+
+def _add_successor_fields(obj: Any) -> Any:
+    """Fills in clusterIPs or dataSourceRef, which an object lacks if an old Kubernetes stored it."""
+    spec = obj.spec
+    if isinstance(obj, Service):
+        if spec.cluster_ip and not spec.cluster_ips:
+            return replace(obj, spec=replace(spec, cluster_ips=(spec.cluster_ip,)))
+    elif (source := spec.data_source) is not None and spec.data_source_ref is None:
+        reference = TypedObjectReference(api_group=source.api_group, kind=source.kind, name=source.name)
+        return replace(obj, spec=replace(spec, data_source_ref=reference))
+    return obj
