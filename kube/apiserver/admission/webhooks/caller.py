@@ -49,7 +49,8 @@ class WebhookCaller:
             if ctx.dry_run and hook.webhook.side_effects not in _DRY_RUN_SAFE_SIDE_EFFECTS:
                 code, error = 0, SERVER_ERROR
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
-            verdict = await self._send_review(hook, versioned, ctx.observation and ctx.observation.deadline)
+            deadline = None if ctx.observation is None else ctx.observation.deadline
+            verdict = await self._send_review(hook, versioned, deadline)
             response = verdict.response
             for key, value in response.audit_annotations.items():
                 ctx.annotate(f"{hook.name}/{key}", value)
