@@ -145,6 +145,23 @@ def resource_shortfall(pod: Pod, node: Node, usage: NodeResourceUsage) -> Amount
     return {"pods": count, **lacking} if count > 0 else lacking
 
 
+def find_capacity_shortfall(pod: Pod, node: Node, usage: NodeResourceUsage) -> str:
+    """Returns why a resized pod would not fit even if it were alone on the node, or an empty string.
+
+    Since Kubernetes 1.36, the API server rejects such a resize.
+    """
+    requests, allocatable = usage.get_pod_requests(pod), usage.get_allocatable(node)
+    for name in ("memory", "cpu"):
+        requested, capacity = requests.get(name, 0), allocatable.get(name, 0)
+        if requested > capacity:
+            unit = nanounits_per_display_unit(name)
+            return (
+                f"Node didn't have enough capacity: {name}, "
+                f"requested: {-(-requested // unit)}, capacity: {capacity // unit}"
+            )
+    return ""
+
+
 def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> PodAdmissionRejection | None:
     lacking = resource_shortfall(pod, node, usage)
     if not lacking:

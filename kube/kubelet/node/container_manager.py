@@ -4,6 +4,7 @@ Semantics: pkg/kubelet/cm, and ``RuntimeHelper`` of pkg/kubelet/container.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from math import inf
 from pathlib import Path
 from typing import Final
 
@@ -273,8 +274,17 @@ class ContainerManager:
         parent, whole = cgroup_parent(self._cgroup_root, pod), build_pod_cgroup_resources(pod)
         if not changed and not waiting and (not parent or self._pod_cgroup_limits.get(uid) == whole):
             return
-        await self._check_usage_below_memory_limit(
-            uid, {key[1]: limits.memory_limit_in_bytes for _, key, limits in changed}
+        old = self._pod_cgroup_limits.get(uid)
+        # The pod's usage says nothing if a container is about to restart, and to free its memory.
+        is_checked = not waiting and old is not None and _is_memory_lowered(old, whole)
+        await self._check_usage_below_memory_limits(
+            uid,
+            whole.memory_limit_in_bytes if is_checked else 0,
+            {
+                key[1]: limits.memory_limit_in_bytes
+                for _, key, limits in changed
+                if _is_memory_lowered(self._limits[key], limits)
+            },
         )
         if parent and self._pod_cgroup_limits.get(uid, whole) is not None:
             self._cgroups.create(parent, LinuxContainerResources(cpu_shares=whole.cpu_shares))
@@ -290,19 +300,25 @@ class ContainerManager:
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole
 
-    async def _check_usage_below_memory_limit(self, uid: str, limits: Mapping[str, int]) -> None:
-        """Raises RuntimeServiceError if a container uses more memory than its new limit, because the kernel
-        would kill it.
+    async def _check_usage_below_memory_limits(
+        self, uid: str, of_pod: int, of_containers: Mapping[str, int]
+    ) -> None:
+        """Raises RuntimeServiceError if the pod or a container uses more memory than its lowered limit, because
+        the kernel would kill a process. ``of_pod`` is 0 if the pod's limit needs no check.
         """
-        lowered = {name: limit for name, limit in limits.items() if limit}
-        stats = await self._runtime.list_pod_sandbox_stats() if lowered else ()
-        for container in (each for pod in stats if pod.uid == uid for each in pod.containers):
-            used = 0 if container.memory is None else container.memory.usage_bytes or 0
-            if used >= lowered.get(container.name, used + 1):
-                raise RuntimeServiceError(
-                    f'cannot decrease memory limits: attempting to set container "{container.name}" memory limit '
-                    f"({lowered[container.name]}) below current usage ({used})"
-                )
+        stats = await self._runtime.list_pod_sandbox_stats() if of_pod or of_containers else ()
+        for pod in (each for each in stats if each.uid == uid):
+            checks = [
+                (f'container "{each.name}"', of_containers.get(each.name, 0), each.memory)
+                for each in pod.containers
+            ]
+            for what, limit, memory in (("pod", of_pod, pod.memory), *checks):
+                used = 0 if memory is None else memory.usage_bytes or 0
+                if 0 < limit <= used:
+                    raise RuntimeServiceError(
+                        f"cannot decrease memory limits: attempting to set {what} memory limit ({limit}) "
+                        f"below current usage ({used})"
+                    )
 
     async def remove(self, pod: Pod) -> None:
         """Removes the files, ports and cgroups of a terminated pod. Raises RuntimeServiceError or OSError."""
@@ -315,6 +331,10 @@ class ContainerManager:
         await self._run("sh", "-c", _REMOVE_SCRIPT, "sh", *[str(each.absolute()) for each in folders])
         if parent := cgroup_parent(self._cgroup_root, pod):
             self._cgroups.remove(parent)
+
+
+def _is_memory_lowered(old: LinuxContainerResources, new: LinuxContainerResources) -> bool:
+    return 0 < new.memory_limit_in_bytes < (old.memory_limit_in_bytes or inf)
 
 
 def _read_text_or_empty(path: str) -> str:

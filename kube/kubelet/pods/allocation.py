@@ -8,10 +8,12 @@ from typing import Final
 from kube.api.types.core_v1 import Pod
 from kube.cri.interface import PodStatus, RuntimeServiceError
 from kube.kubelet import events
+from kube.kubelet.node.admission import find_capacity_shortfall
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_start import RETRY_SECONDS
 from kube.kubelet.pods.resize import (
     DEFERRED,
+    INFEASIBLE,
     PendingPodResize,
     format_resize_event_message,
     replace_container_resources,
@@ -21,7 +23,7 @@ from kube.kubelet.pods.resize import (
 
 PENDING_RESIZE_RETRY_SECONDS: Final = 180.0
 """The retry interval for a resize that does not fit on the node. The resize is also retried when another pod
-terminates.
+terminates or is resized.
 """
 
 
@@ -58,27 +60,32 @@ class PodResourceAllocation:
             node.deferred.pop(uid, None)
             resize.clear_pending_condition()
             return pod
-        about = events.pod_reference(pod)
         node.usage.remove(uid)
-        refusal = node.admit(pod)
-        if refusal is None:
+        if why := find_capacity_shortfall(pod, node.node, node.usage):
+            node.deferred.pop(uid, None)
+            self._report_pending_resize(resize, pod, INFEASIBLE, why)
+        elif (refusal := node.admit(pod)) is not None:
+            node.defer_pod_until_resources_free(pod)
+            self._report_pending_resize(resize, pod, DEFERRED, refusal.message)
+        else:
             node.deferred.pop(uid, None)
             resize.mark_in_progress(pod, status, now)
             node.record_event(
-                about,
+                events.pod_reference(pod),
                 events.RESIZE_STARTED,
                 format_resize_event_message("Pod resize started", pod, generation),
             )
-        else:
-            node.defer_pod_until_resources_free(pod)
-            if resize.mark_deferred(pod, refusal.message, now):
-                message = format_resize_event_message(
-                    f"Pod resize {DEFERRED}", pod, generation, refusal.message
-                )
-                node.record_warning(about, events.RESIZE_DEFERRED, message)
         granted = replace_container_resources(pod, resize.granted)
         node.usage.add(granted)
         return granted
+
+    def _report_pending_resize(self, resize: PendingPodResize, pod: Pod, reason: str, why: str) -> None:
+        if resize.mark_pending(pod, reason, why, self._node.clock.now()):
+            self._node.record_warning(
+                events.pod_reference(pod),
+                events.RESIZE_DEFERRED if reason == DEFERRED else events.RESIZE_INFEASIBLE,
+                format_resize_event_message(f"Pod resize {reason}", pod, pod.metadata.generation, why),
+            )
 
     def containers_to_restart(self, pod: Pod, status: PodStatus) -> frozenset[str]:
         """Returns the IDs of the containers that must restart to get their new resources."""

@@ -181,7 +181,9 @@ def _convert_runtime_status(
         container_id=container_id,
         started=running and (probes is None or probes.has_passed_startup_probe),
         allocated_resources=resources.requests,
-        resources=resources if facts.resize is None else facts.resize.former.get(known.id, resources),
+        resources=resources
+        if facts.resize is None
+        else facts.resize.get_actuated_resources(container, known.id),
         volume_mounts=_volume_mount_statuses(container.volume_mounts, facts.recursive_read_only),
         user=None if known.user is None else _convert_user(known.user),
         stop_signal=None if container.lifecycle is None else container.lifecycle.stop_signal,

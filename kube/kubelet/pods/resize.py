@@ -7,7 +7,7 @@ A pod keeps its old resources until the new resources fit on its node.
 """
 
 from collections.abc import Collection, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from kube.cri.interface import ContainerState, PodStatus
 from kube.kubelet.pods.conditions import RESIZE_IN_PROGRESS, RESIZE_PENDING
 
 DEFERRED: Final = "Deferred"
+INFEASIBLE: Final = "Infeasible"
 _POD_LEVEL_KEY: Final = ""
 
 ResourcesByContainer = Mapping[str, ResourceRequirements | None]
@@ -65,6 +66,13 @@ def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
     return found
 
 
+class _RunningResources(NamedTuple):
+    """A running container's resources, without and with the limits that it inherits from its pod."""
+
+    own: ResourceRequirements
+    effective: ResourceRequirements
+
+
 class PendingPodResize:
     """One pod's unfinished in-place resize. ``granted`` holds the resources that the node has currently
     allocated to the pod's containers.
@@ -72,7 +80,9 @@ class PendingPodResize:
 
     def __init__(self, granted: ResourcesByContainer) -> None:
         self.granted = granted
-        self.former: dict[str, ResourceRequirements] = {}
+        self.actuated = granted
+        """The resources that the pod had before the resize in progress."""
+        self._former: dict[str, _RunningResources] = {}
         """The old resources of running containers that have not been resized yet, by container ID."""
         self._conditions: dict[str, PodCondition] = {}
 
@@ -84,13 +94,16 @@ class PendingPodResize:
     def is_pending(self) -> bool:
         return RESIZE_PENDING in self._conditions
 
-    def mark_deferred(self, pod: Pod, why: str, now: float) -> bool:
-        """Marks the resize as deferred because it does not fit on the node. Returns whether an event should
-        be recorded.
-        """
+    def get_actuated_resources(self, container: Container, container_id: str) -> ResourceRequirements:
+        """Returns the resources with which this instance of the container runs."""
+        former = self._former.get(container_id)
+        return container.resources if former is None else former.own
+
+    def mark_pending(self, pod: Pod, reason: str, why: str, now: float) -> bool:
+        """Marks the resize as DEFERRED or INFEASIBLE. Returns whether an event should be recorded."""
         old = self._conditions.get(RESIZE_PENDING)
-        self._set_condition(RESIZE_PENDING, pod.metadata.generation, DEFERRED, why, now)
-        return old is None or old.observed_generation != pod.metadata.generation
+        self._set_condition(RESIZE_PENDING, pod.metadata.generation, reason, why, now)
+        return old is None or (old.reason, old.observed_generation) != (reason, pod.metadata.generation)
 
     def mark_in_progress(self, pod: Pod, status: PodStatus, now: float) -> None:
         """Marks the resize as in progress. Call this once the new resources fit on the node. ``status`` is
@@ -100,8 +113,9 @@ class PendingPodResize:
             known, before = status.find_container_status(container.name), self.granted.get(container.name)
             if known is None or known.state is not ContainerState.RUNNING or before is None:
                 continue
-            if self.former.setdefault(known.id, before) == container.resources:
-                del self.former[known.id]
+            former = self._former.setdefault(known.id, _inherit_limits(before, self.granted[_POD_LEVEL_KEY]))
+            if former == _inherit_limits(container.resources, pod.spec.resources):
+                del self._former[known.id]
         self.granted = resources_by_container(pod)
         self._conditions.clear()
         self._set_condition(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
@@ -126,8 +140,9 @@ class PendingPodResize:
         found = []
         for container in _resizable_containers(pod):
             known = status.find_container_status(container.name)
-            if known is not None and known.id in self.former and known.state is ContainerState.RUNNING:
-                changed = _changed_resource_names(self.former[known.id], container.resources)
+            if known is not None and known.id in self._former and known.state is ContainerState.RUNNING:
+                wanted = _inherit_limits(container.resources, pod.spec.resources)
+                changed = _changed_resource_names(self._former[known.id].effective, wanted.effective)
                 if any(
                     policy.restart_policy == "RestartContainer" and policy.resource_name in changed
                     for policy in container.resize_policy
@@ -139,9 +154,10 @@ class PendingPodResize:
         """Marks all containers as resized, except those whose IDs are in ``left``. If that completes the
         resize, returns the pod generation that requested it. Otherwise returns None.
         """
-        self.former = {key: value for key, value in self.former.items() if key in left}
-        if self.former or RESIZE_IN_PROGRESS not in self._conditions:
+        self._former = {key: value for key, value in self._former.items() if key in left}
+        if self._former or RESIZE_IN_PROGRESS not in self._conditions:
             return None
+        self.actuated = self.granted
         return self._conditions.pop(RESIZE_IN_PROGRESS).observed_generation
 
     def _set_condition(self, type_: str, generation: int, reason: str, message: str, now: float) -> None:
@@ -175,6 +191,12 @@ def format_resize_event_message(what: str, pod: Pod, generation: int, error: str
 
 def _resizable_containers(pod: Pod) -> tuple[Container, ...]:
     return (*pod.spec.init_containers, *pod.spec.containers)
+
+
+def _inherit_limits(own: ResourceRequirements, of_pod: ResourceRequirements | None) -> _RunningResources:
+    return _RunningResources(
+        own, own if of_pod is None else replace(own, limits={**of_pod.limits, **own.limits})
+    )
 
 
 def _changed_resource_names(old: ResourceRequirements, new: ResourceRequirements) -> frozenset[str]:

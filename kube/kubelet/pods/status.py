@@ -44,6 +44,7 @@ from kube.kubelet.pods.container_status import (
     build_api_container_status,
 )
 from kube.kubelet.pods.phase import pod_phase
+from kube.kubelet.pods.resize import replace_container_resources
 
 _NO_RESOURCES: Final = ResourceRequirements()
 
@@ -76,7 +77,9 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
         pod, old, facts, pod_phase(spec, by_name, terminal=facts.terminal, initialized=initialized)
     )
     ip, ips = _pod_ips(pod, old, facts)
-    resources = _pod_level_resources_for_status(pod)
+    allocated = actuated = _pod_level_resources_for_status(pod)
+    if facts.resize is not None:
+        actuated = _pod_level_resources_for_status(replace_container_resources(pod, facts.resize.actuated))
     return replace(
         pod.status,
         observed_generation=pod.metadata.generation,
@@ -103,8 +106,8 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
         container_statuses=tuple(regular),
         ephemeral_container_statuses=_ephemeral_container_statuses(pod, old, initial, facts),
         qos_class=get_pod_qos_class(pod),
-        allocated_resources=resources.requests,
-        resources=resources,
+        allocated_resources=allocated.requests,
+        resources=actuated,
     )
 
 

@@ -154,7 +154,10 @@ class PodWorker:
             # No retry is needed, because the kubelet syncs the pod again when the network is ready.
             self._record_warning(events.NETWORK_NOT_READY, f"network is not ready: {why}")
         else:
+            before = self._runtime.pod
             self._runtime.pod = self._runtime.allocation.admit_resize(self.pod, self._runtime.status)
+            if node.deferred and self._runtime.pod.spec != before.spec:  # the resize may have freed resources
+                self._sync_deferred_pods()
             await self._runtime.sync_pod(pod_start_time(self.pod, node.clock.now()), self._run_in_background)
             if self._runtime.finished:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
@@ -167,6 +170,10 @@ class PodWorker:
         self._runtime.free_idle_start_stop_helpers()
         if self._runtime.wake_at is not None and not self._dirty:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
+
+    def _sync_deferred_pods(self) -> None:
+        for waiting in self._node.deferred_pod_uids():
+            self._host.request_sync(waiting)
 
     async def _has_lost_containers(self) -> bool:
         """Returns whether the pod has ended while the kubelet was down: its containers are gone, and its
@@ -232,8 +239,7 @@ class PodWorker:
         uid = self.pod.metadata.uid
         self._node.release_pod_resources(uid)
         self._node.helper.on_pod_terminated(self.pod)
-        for waiting in self._node.deferred_pod_uids():
-            self._host.request_sync(waiting)
+        self._sync_deferred_pods()
         if not self.removed:
             await self._write_terminal_status()
             if self.pod.metadata.deletion_timestamp is None:

@@ -5,6 +5,7 @@ from pathlib import Path
 from kube import Cluster
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Node, NodeRuntimeHandlerFeatures, Pod
+from kube.apimachinery.meta.accessor import find_condition
 from kube.kubelet.containers.linux_resources import cgroup_parent
 from tests.store.waiting import until
 
@@ -122,3 +123,46 @@ async def test_a_pod_may_get_less_than_its_earlier_containers_had(cluster: Clust
             return is_seen and not resizes and main.ready and main.restart_count == restarts
 
         await client.wait_for(Pod, "resized", is_done, timeout=90)
+
+
+SHARED_LIMIT = """
+apiVersion: v1
+kind: Pod
+metadata: {name: shared}
+spec:
+  terminationGracePeriodSeconds: 0
+  resources: {requests: {memory: 8Mi}, limits: {memory: 64Mi}}
+  volumes: [{name: memory, emptyDir: {medium: Memory}}]
+  containers:
+  - &container
+    name: one
+    image: IMAGE
+    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /tmp/full && exec sleep 1000', one]
+    readinessProbe: {exec: {command: [test, -e, /tmp/full]}, periodSeconds: 1}
+    volumeMounts: [{name: memory, mountPath: /memory}]
+  - <<: *container
+    name: two
+    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /tmp/full && exec sleep 1000', two]
+"""
+
+
+async def test_a_pod_keeps_its_memory_limit_while_its_containers_together_use_more_than_the_new_one(
+    cluster: Cluster, image: str
+) -> None:
+    client = cluster.client
+    await client.create_from_manifest(SHARED_LIMIT.replace("IMAGE", image))
+    await client.wait_for(Pod, "shared", is_pod_ready, timeout=90)
+    patch = {"spec": {"resources": {"limits": {"memory": "16Mi"}}}}
+    await client.patch(Pod, "shared", patch, subresource="resize")
+    pod = await client.wait_for(Pod, "shared", lambda pod: pod.status.observed_generation == 2, timeout=90)
+    condition = find_condition(pod.status.conditions, "PodResizeInProgress")
+    assert condition.reason == "Error"
+    assert f"attempting to set pod memory limit ({2**24}) below current usage" in condition.message
+    assert pod.status.resources.limits["memory"] == "64Mi"
+    assert is_pod_ready(pod)
+
+    patch = {"spec": {"resources": {"limits": {"memory": "48Mi"}}}}
+    await client.patch(Pod, "shared", patch, subresource="resize")
+    await client.wait_for(
+        Pod, "shared", lambda pod: pod.status.resources.limits["memory"] == "48Mi", timeout=90
+    )

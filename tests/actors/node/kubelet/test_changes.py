@@ -89,6 +89,50 @@ async def test_a_resize_waits_until_the_node_has_room(world):
     assert find_condition(pod.status.conditions, "PodResizePending") is None
 
 
+async def test_a_deferred_resize_proceeds_when_another_pod_shrinks(world):
+    node = world.node(capacity={"cpu": "4"})
+    await node.start(world.system)
+    for name, cpu in (("web", "1"), ("other", "3")):
+        await world.create(name, asks(cpu))
+        await world.running(name)
+    await resize(world, "web", "3")
+    await world.until("web", lambda pod: find_condition(pod.status.conditions, "PodResizePending"))
+    await resize(world, "other", "1")
+    await world.until("web", lambda pod: has(pod, "3"))
+    assert await world.differences(node) == []
+
+
+async def test_a_resize_beyond_the_node_is_infeasible(world):
+    """API servers before 1.36 accept such a resize."""
+    node = world.node(capacity={"cpu": "4"})
+    await node.start(world.system)
+    await world.create("web", asks("1"))
+    await world.running("web")
+    await resize(world, "web", "5")
+    pod = await world.until("web", lambda pod: find_condition(pod.status.conditions, "PodResizePending"))
+    condition = find_condition(pod.status.conditions, "PodResizePending")
+    assert condition.reason == "Infeasible"
+    assert condition.message == "Node didn't have enough capacity: cpu, requested: 5000, capacity: 4000"
+    assert has(pod, "1")
+    assert (await world.events("web"))[-1][0] == "ResizeInfeasible"
+    assert await world.differences(node) == []
+    await resize(world, "web", "4")
+    pod = await world.until("web", lambda pod: has(pod, "4"))
+    assert find_condition(pod.status.conditions, "PodResizePending") is None
+
+
+async def test_a_new_pod_level_limit_restarts_only_the_containers_that_inherit_it(world):
+    await world.node(capacity={"cpu": "4"}).start(world.system)
+    policy = (ContainerResizePolicy(resource_name="cpu", restart_policy="RestartContainer"),)
+    heir = Container(name="heir", image="web:1", resize_policy=policy)
+    await world.create("web", heir, asks("1", resize_policy=policy), resources=asks("2").resources)
+    await world.running("web")
+    patch = {"spec": {"resources": {"limits": {"cpu": "3"}}}}
+    await world.client.patch(Pod, "web", patch, subresource="resize")
+    pod = await world.until("web", lambda pod: pod.status.resources.limits["cpu"] == "3")
+    assert {each.name: each.restart_count for each in pod.status.container_statuses} == {"heir": 1, "web": 0}
+
+
 async def test_an_ephemeral_container_runs_once_beside_the_others(world):
     await world.node().start(world.system)
     await world.create("web")
