@@ -339,6 +339,7 @@ class OnDiskVolumeManager(VolumeManager):
             group,
             facts.allocatable,
             self._run,
+            self._memory.reach,
             self._client,
             self._provisioned,
             self._extra_mounts,

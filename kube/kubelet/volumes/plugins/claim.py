@@ -5,8 +5,9 @@ Semantics: pkg/volume/{hostpath,local}.
 """
 
 import asyncio
+import os
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -18,6 +19,9 @@ from kube.kubelet.volumes.plugins.host_path import ensure_host_path, resolve_hos
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
 from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
+
+_INSPECT_SCRIPT: Final = '[ -b "$1" ] && printf device; printf " "; readlink -en -- "$1" || true'
+"""Prints ``device`` for a block device, a space, and the path without symlinks if it exists."""
 
 
 async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
@@ -35,7 +39,7 @@ async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> Moun
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
         policy = None if security is None else security.fs_group_change_policy
-        await asyncio.to_thread(set_volume_ownership, found.path, context.group, policy=policy)
+        await asyncio.to_thread(set_volume_ownership, context.reach(found.path), context.group, policy=policy)
     return MountSource(found.path, read_only=read_only, is_device=found.is_device)
 
 
@@ -76,16 +80,18 @@ async def resolve_pvc(
     if spec.local is None:
         raise unsupported_volume_error(spec)
     path, is_locked = resolve_host_path(spec.local.path, extra_mounts)
-    return _resolve_local_volume(
-        Path(path), read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
+    return await _resolve_local_volume(
+        path, run, read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
     )
 
 
-def _resolve_local_volume(path: Path, *, read_only: bool, is_device: bool) -> ResolvedVolume:
-    if not path.exists():
+async def _resolve_local_volume(path: str, run: Run, *, read_only: bool, is_device: bool) -> ResolvedVolume:
+    # Look inside the node, which has its own /run and the file systems that its privileged pods have mounted.
+    kind, _, target = os.fsdecode(await run("sh", "-c", _INSPECT_SCRIPT, "sh", path)).partition(" ")
+    if not target:
         raise ValueError(f"path {path} does not exist")
-    if path.is_block_device() and not is_device:
+    if kind == "device" and not is_device:
         raise ValueError(
             f"this node does not format or mount the device {path}: mount it yourself and use its mount point as the path"
         )
-    return ResolvedVolume(path, read_only, is_managed=not is_device, is_device=is_device)
+    return ResolvedVolume(Path(target), read_only, is_managed=not is_device, is_device=is_device)

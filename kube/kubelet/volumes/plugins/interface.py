@@ -18,6 +18,7 @@ Run = Callable[..., Awaitable[bytes]]
 class VolumeSetupContext(NamedTuple):
     """The inputs for setting up one volume. ``folder`` is the volume's own directory, which is removed with
     the pod. ``group`` is the pod's fsGroup, and ``allocatable`` holds the node's allocatable resources.
+    ``reach`` translates a path inside the node to one that this process can open.
     """
 
     pod: Pod
@@ -25,6 +26,7 @@ class VolumeSetupContext(NamedTuple):
     group: int | None
     allocatable: Mapping[str, Quantity]
     run: Run
+    reach: Callable[[Path], Path]
     client: TypedClient
     provisioned: ProvisionedVolumes | None
     extra_mounts: tuple[ExtraMount, ...] = ()

@@ -1,6 +1,7 @@
 """The kubelet's rules for the volumes, variables and devices of real pods."""
 
 import asyncio
+import os
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -16,7 +17,9 @@ from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.why.answer import why
 from tests.actors.node.container_node.test_containers import log
-from tests.actors.node.container_node.test_host import CLAIM, create, kept, node_of, until
+from tests.actors.node.container_node.test_host import CLAIM, create, kept, node_of, run_pod, until
+from tests.actors.node.container_node.test_host import shell as run_in_pod
+from tests.cri.gate import refuse
 
 APP = """
 {apiVersion: v1, kind: Secret, metadata: {name: key}, data: {KEY: a//peg==}}
@@ -191,3 +194,18 @@ async def test_a_pod_does_not_run_without_what_it_needs_and_says_why(cluster: Cl
         statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
         assert all(each.state.waiting is not None for each in statuses)
     await client.wait_for(Pod, "counted", is_pod_ready, timeout=60)
+
+
+async def test_fs_group_reaches_local_volumes_behind_symlinks_and_in_the_nodes_own_mounts(
+    cluster: Cluster, image: str, tmp_path: Path
+) -> None:
+    if os.geteuid() != 0:
+        refuse("only root can give files to other groups")
+    paths = {"linked": f"{tmp_path}/link", "mounted": f"{tmp_path}/mount", "unshared": "/run/disk"}
+    script = "mkdir target mount /run/disk; ln -s $PWD/target link; mount -t tmpfs -o mode=755 tmpfs mount"
+    await node_of(cluster).machine.machine.run("sh", "-ec", script, cwd=tmp_path)
+    for name, path in paths.items():
+        await bound_claim(cluster, name, {"local": {"path": path}})
+    claims = {name: {"persistentVolumeClaim": {"claimName": name}} for name in paths}
+    pod = await run_pod(cluster, image, claims, securityContext={"runAsUser": 1000, "fsGroup": 2000})
+    assert (await run_in_pod(cluster, pod, "stat -c %g /linked /mounted /unshared")).split() == ["2000"] * 3
