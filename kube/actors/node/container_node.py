@@ -325,7 +325,7 @@ class ContainerNode(KubeletNode):
             instrument_service(machine.images, operations.measure_call),
             ContainerProber(machine.runtime, machine.streams),
         )
-        helper = partial(RealContainerRuntimeHelper, manager, volumes, hooks, operations)
+        helper = partial(RealContainerRuntimeHelper, manager, volumes, hooks, operations, client=client)
         state = self._create_node_state(system, client, services, helper, first_range=first_range)
         disks = PodDiskStats(manager, volumes.get_volume_path)
         stats = RealNodeStatsHandler(

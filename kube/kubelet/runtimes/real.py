@@ -7,12 +7,14 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Coroutine
 from contextlib import AbstractContextManager, suppress
 from functools import partial
+from math import inf
 from typing import Any
 
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod
 from kube.api.types.core_v1 import PodStatus as ApiPodStatus
+from kube.client.typed import TypedClient
 from kube.cri.interface import (
     CONTAINER_TYPE,
     NO_STATUS,
@@ -37,6 +39,7 @@ from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
+from kube.kubelet.volumes.expansion import LocalVolumeExpander
 from kube.kubelet.volumes.manager import OnDiskVolumeManager
 
 
@@ -48,10 +51,13 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         hooks: HandlerRunner,
         operations: RuntimeMetrics,
         node: NodeState,
+        *,
+        client: TypedClient,
     ) -> None:
         super().__init__(node, volumes)
         self._manager = manager
         self._hooks = hooks
+        self._expander = LocalVolumeExpander(client, node)
         self._operations = operations
         self._metrics = operations.lifecycle
 
@@ -99,13 +105,16 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         runs = any(each.state is ContainerState.RUNNING for each in status.containers)
         if runs and not self._volumes.has_pod(pod.metadata.uid):
             self._volumes.adopt_pod_volumes(self._downward_api_inputs(pod, status))
-        return await super().refresh_volumes(pod, status, changed=changed)
+        due = await super().refresh_volumes(pod, status, changed=changed)
+        check_at = await self._expander.sync(pod) if runs else inf
+        return check_at if check_at < (due or inf) else due
 
     def on_pod_terminated(self, pod: Pod) -> None:
         self._volumes.remove_secrets_from_disk(pod)
 
     async def remove(self, pod: Pod) -> None:
         await self._manager.remove(pod)
+        self._expander.forget_pod(pod.metadata.uid)
         await super().remove(pod)
 
     # Containers

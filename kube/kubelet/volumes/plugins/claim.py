@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Volume
+from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.ownership import set_volume_ownership
@@ -24,14 +24,20 @@ _INSPECT_SCRIPT: Final = '[ -b "$1" ] && printf device; printf " "; readlink -en
 """Prints ``device`` for a block device, a space, and the path without symlinks if it exists."""
 
 
+def get_claim_name(pod: Pod, volume: Volume) -> str:
+    """Returns the name of a volume's PVC, or an empty string if the volume has another type."""
+    if volume.persistent_volume_claim is not None:
+        return volume.persistent_volume_claim.claim_name
+    return "" if volume.ephemeral is None else f"{pod.metadata.name}-{volume.name}"
+
+
 async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     claim, metadata = volume.persistent_volume_claim, context.pod.metadata
     security = context.pod.spec.security_context
-    name = f"{metadata.name}-{volume.name}" if claim is None else claim.claim_name
     found = await resolve_pvc(
         context.client,
         metadata.namespace,
-        name,
+        get_claim_name(context.pod, volume),
         context.run,
         context.provisioned,
         extra_mounts=context.extra_mounts,

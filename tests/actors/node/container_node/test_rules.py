@@ -15,6 +15,7 @@ if sys.platform != "linux":
 from kube import Cluster
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
+from kube.kubelet.volumes import expansion
 from kube.why.answer import why
 from tests.actors.node.container_node.test_containers import log
 from tests.actors.node.container_node.test_host import CLAIM, create, kept, node_of, run_pod, until
@@ -209,3 +210,24 @@ async def test_fs_group_reaches_local_volumes_behind_symlinks_and_in_the_nodes_o
     claims = {name: {"persistentVolumeClaim": {"claimName": name}} for name in paths}
     pod = await run_pod(cluster, image, claims, securityContext={"runAsUser": 1000, "fsGroup": 2000})
     assert (await run_in_pod(cluster, pod, "stat -c %g /linked /mounted /unshared")).split() == ["2000"] * 3
+
+
+async def test_the_node_completes_the_expansion_of_a_local_volume(
+    cluster: Cluster, image: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(expansion, "CHECK_INTERVAL_SECONDS", 0.1)
+    client = cluster.client
+    await bound_claim(cluster, "data", {"local": {"path": str(tmp_path)}})
+    await run_pod(cluster, image, {"data": {"persistentVolumeClaim": {"claimName": "data"}}})
+    pending = {
+        "allocatedResourceStatuses": {"storage": "NodeResizePending"},
+        "conditions": [{"type": "FileSystemResizePending", "status": "True"}],
+    }
+    await client.patch("pvc", "data", {"status": pending}, subresource="status")
+    await client.patch("pv", "data", {"spec": {"capacity": {"storage": "2Mi"}}})
+    claim = await client.wait_for(
+        "pvc", "data", lambda each: each.status.capacity == {"storage": "2Mi"}, timeout=60
+    )
+    assert not claim.status.allocated_resource_statuses
+    assert "FileSystemResizePending" not in [each.type for each in claim.status.conditions]
+    await warns(cluster, "web", "FileSystemResizeSuccessful", 'succeeded for volume "data"')
