@@ -43,7 +43,7 @@ async def test_the_present_use_is_the_mean_since_the_last_look():
     runtime = Runtime()
     collector = UsageCollector(node(runtime))
     seen = []
-    for seconds, main, helper in ((0, 5, 1), (10, 10, 1), (0.5, 10.5, 1), (10, 8, 21)):
+    for seconds, main, helper in ((0, 5, 1), (10, 10, 1), (2, 12, 1), (8.5, 8, 21)):
         runtime.now += seconds
         runtime.used = {"main": main, "helper": helper}
         ((_, stats),) = (await collector.collect(PODS)).pods
@@ -51,7 +51,7 @@ async def test_the_present_use_is_the_mean_since_the_last_look():
     assert seen == [
         [None, None, None],
         [SECOND // 2, 0, SECOND // 2],
-        [SECOND // 2, 0, SECOND // 2],  # half a second is too short for a new mean
+        [SECOND // 2, 0, SECOND // 2],  # two seconds are too short for a new mean
         [0, int(20 / 10.5 * SECOND), int(18 / 10.5 * SECOND)],  # main has restarted, so it counts from zero
     ]
     assert stats.memory.working_set_bytes == 20

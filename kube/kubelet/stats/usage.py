@@ -23,8 +23,12 @@ from kube.kubelet.stats.declared_usage import override_measured_usage
 U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
 
-_MIN_CPU_RATE_WINDOW_SECONDS: Final = 1.0
-"""The minimum window over which the CPU usage rate is computed."""
+_MIN_CPU_RATE_WINDOW_SECONDS: Final = 10.0
+"""The minimum window of a CPU usage rate. Without it, each further reader, such as another autoscaler, would shorten
+the window, and a brief burst would count as the container's usage.
+"""
+_MIN_FIRST_WINDOW_SECONDS: Final = 1.0
+"""The minimum window of a container's first rate, which readers are waiting for."""
 
 
 _IDLE_NANOCORES: Final = 10_000_000
@@ -119,7 +123,7 @@ class UsageCollector:
             return usage
         last, rate = self._samples.get(key, (usage, None))
         seconds = usage.timestamp - last.timestamp
-        if seconds >= _MIN_CPU_RATE_WINDOW_SECONDS:
+        if seconds >= (_MIN_FIRST_WINDOW_SECONDS if rate is None else _MIN_CPU_RATE_WINDOW_SECONDS):
             rate = max(int((used - (last.usage_core_nano_seconds or 0)) / seconds), 0)
             last = usage
         samples[key] = last, rate
