@@ -17,7 +17,7 @@ async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
         folder.chmod(0o777)
         set_volume_ownership(folder, None if source.medium else group)
     if source.medium:
-        options = [f"mode={0o777 if group is None else 0o2777:o}"]
+        options = [f"mode={0o1777 if group is None else 0o3777:o}"]  # a tmpfs is sticky by default
         if group is not None:
             options.append(f"gid={group}")
         if size := _tmpfs_size_limit(source, context):

@@ -119,6 +119,7 @@ async def test_a_pod_from_its_variables_to_its_log_after_a_clean_stop(
         assert b"KEY=k\xff\xe9z" in (await shell("cat /proc/1/environ")).split(b"\0")
         assert await shell("head -c 2 /dev/raw") == b"\0\0"
         assert b"size=131072k" in await shell("grep /settings/scratch /proc/mounts")
+        assert await shell("stat -c %a /settings/scratch") == b"1777\n"
 
         await client.delete(ConfigMap, "needed")
         await client.patch(ConfigMap, "settings", {"data": {"color": "blue"}})
