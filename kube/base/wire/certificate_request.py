@@ -25,9 +25,10 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
 
 def parse_certificate_request(pem: bytes) -> CertificateRequest:
     """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key."""
-    if not pem.strip().startswith(_CSR_PEM_HEADER):
+    first_block = pem[pem.find(b"-----BEGIN ") :]  # text may precede it, such as that of `openssl req -text`
+    if not first_block.startswith(_CSR_PEM_HEADER):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
-    request = x509.load_pem_x509_csr(pem)
+    request = x509.load_pem_x509_csr(first_block)
     if not request.is_signature_valid:
         raise ValueError("the signature does not belong to the key")
 
