@@ -5,12 +5,13 @@ Semantics: pkg/volume/{hostpath,local}.
 """
 
 import asyncio
+import os
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Volume
+from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.ownership import set_volume_ownership
@@ -19,15 +20,24 @@ from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetup
 from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 
+_INSPECT_SCRIPT: Final = '[ -b "$1" ] && printf device; printf " "; readlink -en -- "$1" || true'
+"""Prints ``device`` for a block device, a space, and the path without symlinks if it exists."""
+
+
+def get_claim_name(pod: Pod, volume: Volume) -> str:
+    """Returns the name of a volume's PVC, or an empty string if the volume has another type."""
+    if volume.persistent_volume_claim is not None:
+        return volume.persistent_volume_claim.claim_name
+    return "" if volume.ephemeral is None else f"{pod.metadata.name}-{volume.name}"
+
 
 async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     claim, metadata = volume.persistent_volume_claim, context.pod.metadata
     security = context.pod.spec.security_context
-    name = f"{metadata.name}-{volume.name}" if claim is None else claim.claim_name
     found = await resolve_pvc(
         context.client,
         metadata.namespace,
-        name,
+        get_claim_name(context.pod, volume),
         context.run,
         context.provisioned,
         extra_mounts=context.extra_mounts,
@@ -35,7 +45,7 @@ async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> Moun
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
         policy = None if security is None else security.fs_group_change_policy
-        await asyncio.to_thread(set_volume_ownership, found.path, context.group, policy=policy)
+        await asyncio.to_thread(set_volume_ownership, context.reach(found.path), context.group, policy=policy)
     return MountSource(found.path, read_only=read_only, is_device=found.is_device)
 
 
@@ -76,16 +86,18 @@ async def resolve_pvc(
     if spec.local is None:
         raise unsupported_volume_error(spec)
     path, is_locked = resolve_host_path(spec.local.path, extra_mounts)
-    return _resolve_local_volume(
-        Path(path), read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
+    return await _resolve_local_volume(
+        path, run, read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
     )
 
 
-def _resolve_local_volume(path: Path, *, read_only: bool, is_device: bool) -> ResolvedVolume:
-    if not path.exists():
+async def _resolve_local_volume(path: str, run: Run, *, read_only: bool, is_device: bool) -> ResolvedVolume:
+    # Look inside the node, which has its own /run and the file systems that its privileged pods have mounted.
+    kind, _, target = os.fsdecode(await run("sh", "-c", _INSPECT_SCRIPT, "sh", path)).partition(" ")
+    if not target:
         raise ValueError(f"path {path} does not exist")
-    if path.is_block_device() and not is_device:
+    if kind == "device" and not is_device:
         raise ValueError(
             f"this node does not format or mount the device {path}: mount it yourself and use its mount point as the path"
         )
-    return ResolvedVolume(path, read_only, is_managed=not is_device, is_device=is_device)
+    return ResolvedVolume(Path(target), read_only, is_managed=not is_device, is_device=is_device)
