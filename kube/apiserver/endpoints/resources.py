@@ -95,6 +95,8 @@ class ResourceRequestHandler:
         if route.subresource is not None and (
             route.subresource.is_connect_subresource or route.subresource.options
         ):
+            if request.observation is not None:
+                request.observation.connect_warnings = warnings
             return await self._connections.handle(request, info, route, user, self._features)
         form = self._negotiate_response_format(request, route)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
@@ -179,7 +181,9 @@ class ResourceRequestHandler:
 
             validate_websocket_handshake(request)
         protobuf = not websocket and _supports_protobuf(route.resource)
-        form = self._with_release(negotiate(request.header("Accept"), streaming=True, protobuf=protobuf))
+        form = self._with_release(
+            negotiate(request.header("Accept"), streaming=True, protobuf=protobuf, binary=not websocket)
+        )
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
         # Validate the resourceVersion before the stream starts, while an error can still be an HTTP status.
