@@ -12,7 +12,13 @@ from msgspec import Struct
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.ref import Ref
-from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
+from kube.apimachinery.errors import (
+    CAUSE_NAMESPACE_TERMINATING,
+    ApiError,
+    is_already_exists,
+    is_conflict,
+    is_not_found,
+)
 from kube.apimachinery.labels import SelectorError
 from kube.base.aliases import build_renamed_getattr
 from kube.base.cause import CURRENT, Cause, Tracer
@@ -47,6 +53,14 @@ MAX_STALE_CACHE_RETRIES: Final = 5
 stale cache is the likely cause.
 """
 
+LASTING_BACKOFF_SECONDS: Final = 30.0
+"""A built-in controller's expected retries become warnings when their backoff has grown to this, which takes
+longer than a pod's default grace period.
+"""
+
+_WAITING_FOR_CONTROLLER: Final = ("status unknown for quota", "error looking up service account")
+"""Parts of the messages with which admission rejects a pod that comes right after its namespace or quota."""
+
 MAX_DELAY_SECONDS: Final = 600.0
 """The upper limit on a reconciler's ``requeue_after``. Without it, a change of the wall clock could postpone
 a reconcile for much too long.
@@ -71,6 +85,13 @@ def _is_stale_cache_error(key: str, error: BaseException) -> bool:
     if not isinstance(error, ApiError) or not is_not_found(error):
         return is_conflict(error)
     return error.details is not None and error.details.name == key.rpartition("/")[2]
+
+
+def _is_expected_retry(error: BaseException) -> bool:
+    """Returns whether the error normally ends by itself, when a cache or another controller catches up."""
+    if isinstance(error, ApiError):
+        return is_already_exists(error) or any(each in error.message for each in _WAITING_FOR_CONTROLLER)
+    return isinstance(error, NotYetError)
 
 
 async def _reconcile_with_span(
@@ -221,6 +242,9 @@ class ControllerActor(Actor[Message]):
         now = self.context.clock.monotonic()
         may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= MAX_STALE_CACHE_RETRIES
         if (may_be_stale and _is_stale_cache_error(key, error)) or now < self._log_muted_until.get(key, now):
+            return
+        if self._is_built_in and seconds < LASTING_BACKOFF_SECONDS and _is_expected_retry(error):
+            self.context.log.debug("reconcile will be retried", key=key, error=str(error))
             return
         self._log_muted_until[key] = now + max(seconds, LOG_INTERVAL_SECONDS)
         log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)

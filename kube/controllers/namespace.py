@@ -64,8 +64,14 @@ class RemainingContent(Struct, frozen=True):
     finalizers: Mapping[str, int] = field(default_factory=dict)
     estimate: int = 0
     errors: tuple[str, ...] = ()
+    """The messages of failed requests."""
     unknown: tuple[str, ...] = ()
     """The group versions whose extension server is unavailable, and which may therefore still hold objects."""
+    overdue: tuple[str, ...] = ()
+    """A message for each resource whose objects have outlived the estimate. Kubernetes reports this as a
+    failure in the namespace's conditions. It is normal for a pod that uses its whole grace period, because
+    the estimate counts from the deletion of the namespace.
+    """
 
     def __add__(self, other: "RemainingContent") -> "RemainingContent":
         return RemainingContent(
@@ -74,6 +80,7 @@ class RemainingContent(Struct, frozen=True):
             max(self.estimate, other.estimate),
             self.errors + other.errors,
             self.unknown + other.unknown,
+            self.overdue + other.overdue,
         )
 
 
@@ -88,9 +95,8 @@ def find_failing_conditions(remains: RemainingContent) -> dict[str, tuple[str, s
         why = f"unable to retrieve the complete list of server APIs: {', '.join(each)}"
         message = f"Discovery failed for some groups, {len(each)} failing: {why}"
         found["NamespaceDeletionDiscoveryFailure"] = ("DiscoveryFailed", message)
-    if remains.errors:
-        text = ", ".join(sorted(remains.errors))
-        message = f"Failed to delete all resource types, {len(remains.errors)} remaining: {text}"
+    if each := sorted(remains.errors + remains.overdue):
+        message = f"Failed to delete all resource types, {len(each)} remaining: {', '.join(each)}"
         found["NamespaceDeletionContentFailure"] = ("ContentDeletionFailed", message)
     if remains.resources:
         each = sorted(f"{name} has {count} resource instances" for name, count in remains.resources.items())
@@ -140,14 +146,12 @@ def summarize_remaining_objects(
     if not items:
         return NO_REMAINING_CONTENT
     finalizers = Counter(name for item in items for name in item.metadata.finalizers)
-    errors: tuple[str, ...] = ()
-    if not estimate:
-        if finalizers:
-            estimate = FINALIZER_ESTIMATE_SECONDS
-        else:
-            of = f"{resource.api_version if resource.group else '/' + resource.version}, Resource={resource.plural}"
-            errors = (f"unexpected items still remain in namespace: {namespace} for gvr: {of}",)
-    return RemainingContent({f"{resource.plural}.{resource.group}": len(items)}, finalizers, estimate, errors)
+    overdue: tuple[str, ...] = ()
+    if not estimate and not finalizers:
+        of = f"{resource.api_version if resource.group else '/' + resource.version}, Resource={resource.plural}"
+        overdue = (f"unexpected items still remain in namespace: {namespace} for gvr: {of}",)
+    counts = {f"{resource.plural}.{resource.group}": len(items)}
+    return RemainingContent(counts, finalizers, estimate or FINALIZER_ESTIMATE_SECONDS, overdue=overdue)
 
 
 def compute_retry_delay(estimate: int, attempt: int) -> float:

@@ -8,7 +8,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.apimachinery.errors import conflict, forbidden, not_found
+from kube.apimachinery.errors import already_exists, conflict, forbidden, not_found
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
@@ -206,7 +206,6 @@ async def test_a_failure_is_tried_again_under_the_rate_limit_with_its_cause(syst
     [
         pytest.param(forbidden("pods", "", "exceeded quota"), [("WARNING", None)], id="refused"),
         pytest.param(ConnectionResetError("reset"), [("WARNING", None)], id="connection"),
-        pytest.param(NotYetError("no such kind"), [("WARNING", None)], id="not yet"),
         pytest.param(ValueError("a bug"), [("ERROR", ValueError)], id="a bug has its traceback"),
         pytest.param(conflict("pods", "a"), [], id="the cache was behind"),
         pytest.param(not_found("pods", "a"), [], id="its object is gone"),
@@ -219,6 +218,34 @@ async def test_a_failure_is_one_line(system, caplog, error, lines):
         await settle()
     assert [(r.levelname, r.exc_info and r.exc_info[0]) for r in caplog.records] == lines
     assert all((r.event, r.fields["key"]) == ("reconcile failed", "x/a") for r in caplog.records)
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        NotYetError("pvc data is being deleted"),
+        already_exists("pods", "web-0"),
+        forbidden("pods", "", "status unknown for quota: compute, resources: pods"),
+        forbidden(
+            "pods", "", 'error looking up service account x/default: serviceaccount "default" not found'
+        ),
+    ],
+    ids=str,
+)
+async def test_an_expected_retry_is_a_warning_only_if_it_lasts(system, clock, caplog, error):
+    async def advance(seconds):
+        for _ in range(seconds * 4):
+            await settle()
+            clock.advance(0.25)
+
+    with caplog.at_level(logging.WARNING, logger="kube"):
+        controller(system, Recorder(a=[error])).tell("a")
+        await advance(35)
+        assert not caplog.records
+        await advance(15)
+    assert [(r.levelname, r.exc_info, r.fields["error"]) for r in caplog.records] == [
+        ("WARNING", None, str(error))
+    ]
 
 
 async def test_a_lasting_failure_is_repeated_no_more_often_than_the_back_off_grows(system, clock, caplog):

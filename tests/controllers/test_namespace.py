@@ -1,6 +1,7 @@
 """A namespace that is deleted is emptied, pods first, says what holds it, and goes."""
 
 import asyncio
+import logging
 
 import pytest
 from msgspec.structs import replace
@@ -66,10 +67,10 @@ def test_what_remains_of_a_resource():
         {"pods.": 2}, {"example.com/held": 1}, 30
     )
     assert summarize_remaining_objects(DEPLOYMENTS, "doomed", [with_finalizer], 0).estimate == 15
-    assert summarize_remaining_objects(DEPLOYMENTS, "doomed", [pod()], 0).errors == (
+    assert summarize_remaining_objects(DEPLOYMENTS, "doomed", [pod()], 0).overdue == (
         "unexpected items still remain in namespace: doomed for gvr: apps/v1, Resource=deployments",
     )
-    assert "for gvr: /v1, Resource=pods" in summarize_remaining_objects(PODS, "doomed", [pod()], 0).errors[0]
+    assert "for gvr: /v1, Resource=pods" in summarize_remaining_objects(PODS, "doomed", [pod()], 0).overdue[0]
 
 
 def test_retries_slow_down_to_half_of_the_estimate():
@@ -146,6 +147,24 @@ async def test_pods_go_first(cluster):
     assert stuck.metadata.deletion_timestamp is not None
     await client.update(replace(stuck, metadata=replace(stuck.metadata, finalizers=())))
     await cluster.until(gone(cluster, Namespace, "doomed", None), "the end of the namespace")
+
+
+async def test_waiting_for_a_pod_beyond_its_grace_period_logs_no_warning(cluster, caplog):
+    await start(cluster, namespace=NamespaceController)
+    await namespace(cluster, "doomed")
+    client = cluster.client
+    await client.create(replace(pod(), spec=replace(SPEC, node_name="slow")))
+    await client.delete(Namespace, "doomed")
+    cluster.clock.ahead = 60
+
+    async def is_overdue():
+        conditions = (await client.get(Namespace, "doomed")).status.conditions
+        return any("unexpected items still remain" in each.message for each in conditions)
+
+    await cluster.until(is_overdue)
+    await client.delete(Pod, "web", namespace="doomed", grace_period_seconds=0)
+    await cluster.until(gone(cluster, Namespace, "doomed", None), "the end of the namespace")
+    assert [each.getMessage() for each in caplog.records if each.levelno >= logging.WARNING] == []
 
 
 async def test_pods_that_cannot_be_deleted_do_not_keep_the_rest(cluster):

@@ -116,6 +116,7 @@ async def test_a_volume_whose_claim_has_no_name_is_no_error_of_the_controller(ca
         await client.create(volume("free"))
         await client.wait_for(PersistentVolume, "free", lambda found: found.status.phase == "Available")
         assert (await client.get(PersistentVolume, "unnamed")).status.phase == "Pending"
+        await cluster.advance(60)
     lines = [record for record in caplog.records if "reconcile failed" in record.getMessage()]
     assert lines
     assert not any(line.exc_info for line in lines)
