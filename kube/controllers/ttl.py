@@ -9,8 +9,8 @@ from kube.api.helpers.nodes import TTL_ANNOTATION
 from kube.api.types.core_v1 import Node
 from kube.controllers.framework.interface import Environment, Result, Watch
 
-SPREAD: Final = 300.0
-"""The seconds over which node updates are spread in a large cluster."""
+UPDATES_PER_SECOND: Final = 20.0
+"""The average rate at which the nodes of a large cluster are updated: kube-controller-manager's ``--kube-api-qps``."""
 _STEPS: Final = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, 2**31 - 1, 300))
 """Tuples of (minimum nodes, maximum nodes, TTL in seconds). The ranges overlap, so that one flapping node
 does not change the TTL.
@@ -49,8 +49,9 @@ class TTLController:
         names = [node.metadata.name for node in changed if not self._has_correct_ttl(node)]
         if self._step == 0:
             return names
+        spread = len(self._nodes) / UPDATES_PER_SECOND
         for name in names:
-            self._environment.enqueue_after(name, self._environment.rng.uniform(0, SPREAD))
+            self._environment.enqueue_after(name, self._environment.rng.uniform(0, spread))
         return ()
 
     def _has_correct_ttl(self, node: Node) -> bool:

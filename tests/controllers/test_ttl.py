@@ -1,10 +1,13 @@
 """Nodes say for how long their kubelets may use a Secret before they read it again."""
 
+import asyncio
+
 import pytest
 
 from kube.api.helpers.nodes import TTL_ANNOTATION
 from kube.api.types.core_v1 import Node
 from kube.controllers import ttl
+from tests.controllers.conftest import virtual
 
 
 @pytest.mark.parametrize(
@@ -17,7 +20,6 @@ def test_few_nodes_more_or_less_change_nothing(step, nodes, following):
 
 async def test_all_nodes_of_a_larger_cluster_are_told(cluster, monkeypatch):
     monkeypatch.setattr(ttl, "_STEPS", ((0, 1, 0), (2, 9, 15)))
-    monkeypatch.setattr(ttl, "SPREAD", 0.01)
     cluster.run("ttl")
 
     async def values():
@@ -36,3 +38,13 @@ async def test_all_nodes_of_a_larger_cluster_are_told(cluster, monkeypatch):
     await become("15", "15")
     await cluster.client.delete(Node, "a")
     await become("0")
+
+
+@virtual
+async def test_101_nodes_get_their_ttl_within_seconds(cluster):
+    cluster.run("ttl")
+    for number in range(101):
+        await cluster.node(f"node-{number}")
+    await asyncio.sleep(6)
+    nodes = (await cluster.client.list(Node)).items
+    assert {node.metadata.annotations.get(TTL_ANNOTATION) for node in nodes} == {"15"}
