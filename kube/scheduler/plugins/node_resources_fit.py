@@ -316,18 +316,17 @@ class NodeResourcesFit(VectorPlugin):
         return any(name in self._devices for name in PodSchedulingProperties(pod).requests)
 
     def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
-        """Returns whether the node is large enough for the pod, and either is new or has gained allocatable
-        resources that the pod needs.
+        """Returns whether the node is large enough for the pod, and either is new or may have gained
+        resources that the pod needs. As in Filter, DRA devices are left to DynamicResources.
         """
-        requests = self._non_ignored_requests(PodSchedulingProperties(pod))
-        if _allocatable_amount(node, PODS) <= 0 or any(
-            amount > _allocatable_amount(node, name) for name, amount in requests
-        ):
+        requests = dict(self._non_ignored_requests(PodSchedulingProperties(pod)))
+        offered = {name: _allocatable_amount(node, name) for name in (PODS, *requests)}
+        devices = {name for name in requests if name in self._devices and not offered[name]}
+        if offered[PODS] <= 0 or any(requests[name] > offered[name] for name in requests.keys() - devices):
             return False
-        needed = (PODS, *(name for name, _ in requests))
-        return old is None or any(
-            _allocatable_amount(node, name) > _allocatable_amount(old, name) for name in needed
-        )
+        if old is None or devices:
+            return True
+        return any(amount > _allocatable_amount(old, name) for name, amount in offered.items())
 
 
 def _allocatable_amount(node: Node, resource: str) -> int:

@@ -173,6 +173,23 @@ def test_an_extended_resource_may_be_a_device():
     assert "3 cannot allocate" in place.place(requests={"deviceclass.resource.kubernetes.io/gpu": 1})
 
 
+@pytest.mark.parametrize("name", ["b", "c"], ids=["a node grows", "a node joins"])
+def test_a_pod_with_an_extended_resource_from_devices_is_retried_when_there_is_room(name):
+    place = Place(resource_slice(name, device("gpu-0")), device_class(extended_resource_name="example.com/gpu"))
+    assert place.place(requests={"cpu": 500, "example.com/gpu": 1}).startswith("2 Insufficient cpu.")
+    place.core.node_changed(node("b") if name == "b" else None, node(name, {"cpu": 1000}), 20.0)
+    assert place.core.schedule_one(20.0).node_name == name
+
+
+def test_a_new_device_class_retries_the_pods_that_ask_for_its_extended_resource():
+    place = Place(GPU)
+    place.place(requests={"example.com/gpu": 1})
+    place.place(requests={"example.com/other": 1})
+    place.change(None, device_class(extended_resource_name="example.com/gpu"), 20.0)
+    assert place.core.schedule_one(20.0).node_name == "b"
+    assert place.core.schedule_one(20.0) is None
+
+
 def test_a_claim_of_an_earlier_attempt_is_deleted_first():
     each = pod(requests={"example.com/gpu": 1})
     left = allocated(build_placeholder_claim(each, ()))
