@@ -175,7 +175,9 @@ def test_an_extended_resource_may_be_a_device():
 
 @pytest.mark.parametrize("name", ["b", "c"], ids=["a node grows", "a node joins"])
 def test_a_pod_with_an_extended_resource_from_devices_is_retried_when_there_is_room(name):
-    place = Place(resource_slice(name, device("gpu-0")), device_class(extended_resource_name="example.com/gpu"))
+    place = Place(
+        resource_slice(name, device("gpu-0")), device_class(extended_resource_name="example.com/gpu")
+    )
     assert place.place(requests={"cpu": 500, "example.com/gpu": 1}).startswith("2 Insufficient cpu.")
     place.core.node_changed(node("b") if name == "b" else None, node(name, {"cpu": 1000}), 20.0)
     assert place.core.schedule_one(20.0).node_name == name

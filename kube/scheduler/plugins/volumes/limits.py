@@ -9,9 +9,10 @@ from typing import Any, Final
 
 import numpy as np
 
-from kube.api.helpers.volumes import uses_pvc_or_attachable_volume
-from kube.api.types.core_v1 import Pod
-from kube.api.types.storage_v1 import CSIDriver, CSINode
+from kube.api.helpers.csi_migration import find_csi_migrated_plugin
+from kube.api.helpers.volumes import iter_pod_pvcs, uses_pvc_or_attachable_volume
+from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
+from kube.api.types.storage_v1 import CSIDriver, CSINode, VolumeAttachment
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
@@ -19,7 +20,7 @@ from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
-from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unschedulable
+from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.volumes.attached import AttachedVolumeTracker, Volumes
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
@@ -41,6 +42,7 @@ class NodeVolumeLimits(VectorPlugin):
         self._columns: dict[str, Ints] = {}
         """Caches each driver's per-node limits until a node or a limit changes."""
         self._structure = -1
+        self._claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._nodes: Lister[CSINode] = handle.lister(CSINode)
         for node in self._nodes:
@@ -68,6 +70,12 @@ class NodeVolumeLimits(VectorPlugin):
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
         if not self._applies_to_pod(pod):
             return None, SKIP
+        namespace = pod.pod.metadata.namespace
+        for name, is_ephemeral in iter_pod_pvcs(pod.pod):
+            # A missing ephemeral PVC is left to VolumeBinding, which runs later and says who creates it.
+            if not is_ephemeral and self._claims.get(namespace, name) is None:
+                missing = f'persistentvolumeclaim "{name}" not found'
+                return None, unresolvable(f"looking up PVC {namespace}/{name}: {missing}")
         state.write(self.name, self._attached.get_pod_volumes(pod.pod))
         return None, SUCCESS
 
@@ -141,7 +149,9 @@ class NodeVolumeLimits(VectorPlugin):
                 ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE), _deleted_pod_used_storage
             ),
             pvc_event_with_hint(ActionType.ADD),
-            ClusterEventWithHint(ClusterEvent(Resource.VOLUME_ATTACHMENT, ActionType.DELETE)),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.VOLUME_ATTACHMENT, ActionType.DELETE), _may_use_same_driver
+            ),
         )
 
 
@@ -159,3 +169,9 @@ def _allows_more_volumes(_: Pod, old: CSINode, node: CSINode) -> bool:
 
 def _deleted_pod_used_storage(_: Pod, deleted: Pod, __: Any) -> bool:
     return uses_pvc_or_attachable_volume(deleted)
+
+
+def _may_use_same_driver(pod: Pod, deleted: VolumeAttachment, _: Any) -> bool:
+    """Returns whether the pod has a PVC, or an in-tree volume that is migrated to the attachment's driver."""
+    plugins = filter(None, map(find_csi_migrated_plugin, pod.spec.volumes))
+    return any(iter_pod_pvcs(pod)) or any(each.driver == deleted.spec.attacher for each in plugins)

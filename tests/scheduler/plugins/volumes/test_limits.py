@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod
 from volume_objects import BOUND, claim, disk, placed, scheduler, user
 
-from kube.api.types.core_v1 import AWSElasticBlockStoreVolumeSource, CSIPersistentVolumeSource
+from kube.api.types.core_v1 import AWSElasticBlockStoreVolumeSource, CSIPersistentVolumeSource, Volume
 from kube.api.types.storage_v1 import (
     CSIDriver,
     CSIDriverSpec,
@@ -21,6 +21,7 @@ from kube.api.types.storage_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
+from kube.scheduler.framework.profile import Profile
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 DRIVERS = ("x.csi", "ebs.csi.aws.com")
@@ -156,3 +157,26 @@ def test_a_pod_waits_for_a_node_with_a_driver_that_asks_for_it():
     nodes.put(after := csi_node("b", (None, None)))
     core.object_changed(before, after, 1.0)
     assert core.schedule_one(20.0).node_name == "b"
+
+
+def test_a_missing_pvc_is_rejected_without_the_other_volume_plugins():
+    caches = defaultdict(Indexer)
+    caches[CSINode].put(csi_node("a", (1, 1)))
+    profile = Profile(plugins=dict.fromkeys(("PrioritySort", "NodeVolumeLimits", "DefaultBinder"), 0))
+    core = Scheduler(random.Random(1), profiles=(profile,), lister=caches.__getitem__)
+    core.node_changed(None, node("a"), 0.0)
+    core.pod_changed(None, user("c"), 0.0)
+    assert 'looking up PVC default/c: persistentvolumeclaim "c" not found' in core.schedule_one(0.0).note
+
+
+def test_a_deleted_attachment_does_not_retry_a_pod_with_a_volume_of_another_driver():
+    core = scheduler(zones={"a": ""})
+    ebs = Volume(name="v", aws_elastic_block_store=AWSElasticBlockStoreVolumeSource(volume_id="v"))
+    core.pod_changed(None, pod(volumes=(ebs,)), 0.0)
+    core.object_changed(None, csi_node("a", (0, 0)), 0.0)
+    assert FULL in core.schedule_one(0.0).note
+    other = attachment(0, "a")
+    core.object_changed(other, None, 20.0)
+    assert core.schedule_one(20.0) is None
+    core.object_changed(replace(other, spec=replace(other.spec, attacher=DRIVERS[1])), None, 20.0)
+    assert FULL in core.schedule_one(20.0).note
