@@ -18,6 +18,7 @@ from kube.apimachinery.errors import (
     is_already_exists,
     is_conflict,
     is_not_found,
+    is_uid_mismatch,
 )
 from kube.apimachinery.labels import SelectorError
 from kube.base.aliases import build_renamed_getattr
@@ -77,13 +78,13 @@ It returns the names of the informers that must sync before the first reconcile.
 
 
 def _is_stale_cache_error(key: str, error: BaseException) -> bool:
-    """Returns whether the error just indicates a stale cache: a conflict, a deleted object or a terminating
-    namespace.
+    """Returns whether the error just indicates a stale cache: a conflict, a deleted or recreated object, or
+    a terminating namespace.
     """
     if isinstance(error, ApiError) and error.has_cause(CAUSE_NAMESPACE_TERMINATING):
         return True
     if not isinstance(error, ApiError) or not is_not_found(error):
-        return is_conflict(error)
+        return is_conflict(error) or is_uid_mismatch(error)
     return error.details is not None and error.details.name == key.rpartition("/")[2]
 
 

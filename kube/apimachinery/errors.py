@@ -410,6 +410,15 @@ def is_invalid(error: BaseException | None) -> bool:
     return _has_reason(error, INVALID)
 
 
+def is_uid_mismatch(error: BaseException | None) -> bool:
+    """Whether a patch with ``metadata.uid`` was rejected because the object was recreated under its name."""
+    return (
+        isinstance(error, ApiError)
+        and is_invalid(error)
+        and any(cause.field == "metadata.uid" for cause in error.causes)
+    )
+
+
 def is_gone(error: BaseException | None) -> bool:
     return _has_reason(error, GONE)
 

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kube.api.types.core_v1 import Node
 from kube.api.validation.checks import parse_cidr
-from kube.apimachinery.errors import ignoring_errors, is_conflict, is_invalid, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found, is_uid_mismatch
 from kube.base.metrics import Metrics
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
@@ -117,11 +117,6 @@ def _register_cidr_set_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> Non
         )
 
 
-def _is_node_recreated_error(error: BaseException) -> bool:
-    """Returns whether the patch was rejected because the node was recreated under the same name."""
-    return is_conflict(error) or (is_invalid(error) and "metadata.uid" in str(error))
-
-
 class NodeIpamController:
     """Allocates pod CIDRs. Work queue keys are the names of nodes that have no CIDR yet."""
 
@@ -195,7 +190,7 @@ class NodeIpamController:
             return Result(RETRY_SECONDS)
         self._pending_cidrs[uid] = taken  # kept until the cache shows the CIDRs or the node is deleted
         patch = {"metadata": {"uid": uid}, "spec": {"podCIDR": taken[0], "podCIDRs": taken}}
-        with ignoring_errors(is_not_found, _is_node_recreated_error):
+        with ignoring_errors(is_not_found, is_conflict, is_uid_mismatch):
             await self._client.patch(Node, key, patch)
         return Result()
 

@@ -14,7 +14,7 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.api.types.core_v1 import Node, Pod
-from kube.apimachinery.errors import is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.logging import get_logger
@@ -174,4 +174,5 @@ class PodGarbageCollector:
             if not await patch_pod_status(self._client, pod, condition, phase="Failed"):
                 return
         only = Preconditions(uid=pod.metadata.uid)
-        await delete(self._client, pod, grace_period_seconds=0, preconditions=only)
+        with ignoring_errors(is_conflict):  # another pod has taken the name
+            await delete(self._client, pod, grace_period_seconds=0, preconditions=only)

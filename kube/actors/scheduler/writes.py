@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.actors.runtime.context import Context
 from kube.api.helpers.pods import DISRUPTION_TARGET
 from kube.api.types.core_v1 import Pod, PodCondition
-from kube.apimachinery.errors import ApiError, is_not_found
+from kube.apimachinery.errors import ApiError, is_not_found, is_uid_mismatch
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import time_from_unix_seconds
@@ -89,7 +89,7 @@ class SchedulerWriter:
         try:
             await self._patch_status(pod, status)
         except ApiError as error:
-            if not is_not_found(error):
+            if not is_not_found(error) and not is_uid_mismatch(error):
                 self._context.log.warning(
                     "pod status could not be written", pod=meta_namespace_key(pod), error=str(error)
                 )
@@ -169,7 +169,7 @@ class SchedulerWriter:
             try:
                 await self._delete_victim(victim, failed)
             except ApiError as error:
-                if is_not_found(error):
+                if is_not_found(error) or is_uid_mismatch(error):
                     return
                 raise
         self._recorders[failed.scheduler_name].event(victim, NORMAL, "Preempted", text)

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from kube.api.helpers.pods import DISRUPTION_TARGET, POD_READY
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found, is_uid_mismatch
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import Time, time_from_unix_seconds
@@ -33,7 +33,7 @@ async def patch_pod_status(
     if condition:
         status["conditions"] = [dict(condition)]
     patch = {"metadata": {"uid": metadata.uid}, "status": status}
-    with ignoring_errors(is_not_found):
+    with ignoring_errors(is_not_found, is_uid_mismatch):
         await client.patch(
             Pod, metadata.name, patch, type="strategic", namespace=metadata.namespace, subresource="status"
         )

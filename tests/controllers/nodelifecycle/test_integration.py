@@ -1,5 +1,7 @@
 """A node that is no longer heard of is tainted, its pods are evicted, and what its kubelet can't do is done for it."""
 
+import asyncio
+import logging
 from functools import partial
 
 import pytest
@@ -190,6 +192,23 @@ async def test_pods_that_hang_on_a_node_out_of_service_are_collected(cluster):
     await cluster.client.delete(Pod, "hung", namespace="default")
     await start(cluster, podgc=partial(PodGarbageCollector, config=PodGCConfig(check_period=0.1)))
     await cluster.until(gone(cluster, Pod, "hung"), "the end of the pod")
+
+
+@pytest.mark.parametrize("phase", ["Running", "Failed"])
+def test_a_pod_that_was_recreated_before_its_collection_stays_and_logs_no_warning(phase, caplog):
+    @virtual
+    async def check(cluster):
+        await cluster.node("other")
+        await cluster.set_pod(await pod_on(cluster, "missing"), phase=phase)
+        collector = partial(PodGarbageCollector, config=PodGCConfig(check_period=1, quarantine=4))
+        await start(cluster, {"pods": 8}, podgc=collector)
+        await cluster.client.delete(Pod, "web", namespace="default", grace_period_seconds=0)
+        await pod_on(cluster, "other")
+        await asyncio.sleep(20)
+        assert (await held(cluster, Pod, "web")()).status.phase == "Running"
+
+    check()
+    assert [each.getMessage() for each in caplog.records if each.levelno >= logging.WARNING] == []
 
 
 def ended(name, age, *, phase="Succeeded", reason=""):
