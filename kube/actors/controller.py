@@ -59,8 +59,11 @@ LASTING_BACKOFF_SECONDS: Final = 30.0
 longer than a pod's default grace period.
 """
 
-_WAITING_FOR_CONTROLLER: Final = ("status unknown for quota", "error looking up service account")
-"""Parts of the messages with which admission rejects a pod that comes right after its namespace or quota."""
+_TRANSIENT_MESSAGES: Final = (
+    "status unknown for quota",  # the quota is new
+    "error looking up service account",  # the namespace is new
+    "storage is shut down",  # the CRD has just been deleted
+)
 
 MAX_DELAY_SECONDS: Final = 600.0
 """The upper limit on a reconciler's ``requeue_after``. Without it, a change of the wall clock could postpone
@@ -91,7 +94,8 @@ def _is_stale_cache_error(key: str, error: BaseException) -> bool:
 def _is_expected_retry(error: BaseException) -> bool:
     """Returns whether the error normally ends by itself, when a cache or another controller catches up."""
     if isinstance(error, ApiError):
-        return is_already_exists(error) or any(each in error.message for each in _WAITING_FOR_CONTROLLER)
+        is_stale = is_already_exists(error) or is_not_found(error)
+        return is_stale or any(each in error.message for each in _TRANSIENT_MESSAGES)
     return isinstance(error, NotYetError)
 
 

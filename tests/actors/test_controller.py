@@ -8,7 +8,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.apimachinery.errors import already_exists, conflict, forbidden, not_found
+from kube.apimachinery.errors import already_exists, conflict, forbidden, internal_error, not_found
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
@@ -209,7 +209,6 @@ async def test_a_failure_is_tried_again_under_the_rate_limit_with_its_cause(syst
         pytest.param(ValueError("a bug"), [("ERROR", ValueError)], id="a bug has its traceback"),
         pytest.param(conflict("pods", "a"), [], id="the cache was behind"),
         pytest.param(not_found("pods", "a"), [], id="its object is gone"),
-        pytest.param(not_found("namespaces", "b"), [("WARNING", None)], id="something else is missing"),
     ],
 )
 async def test_a_failure_is_one_line(system, caplog, error, lines):
@@ -225,6 +224,8 @@ async def test_a_failure_is_one_line(system, caplog, error, lines):
     [
         NotYetError("pvc data is being deleted"),
         already_exists("pods", "web-0"),
+        not_found("endpointslices", "web-x7k2p"),
+        internal_error("storage is shut down"),
         forbidden("pods", "", "status unknown for quota: compute, resources: pods"),
         forbidden(
             "pods", "", 'error looking up service account x/default: serviceaccount "default" not found'
