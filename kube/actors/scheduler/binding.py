@@ -158,19 +158,22 @@ class BindingCycleRunner:
         self._core.pod_changed(None, pod, self._context.clock.monotonic())
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 
-    async def _wait_for_permit(self, bind: BindPodInstruction, waits: Mapping[str, float]) -> Status:
+    async def _wait_for_permit(
+        self, bind: BindPodInstruction, waits: Mapping[str, float], timeout_error: str = ""
+    ) -> Status:
         """Waits until the Permit plugins in ``waits`` allow the pod, or until one of them rejects it or times
-        out. A waiting pod does not count against the limit on concurrent bindings.
+        out. A timeout rejects the pod, or fails with ``timeout_error`` if that is given. A waiting pod does not
+        count against the limit on concurrent bindings.
         """
         answer: asyncio.Future[Status] = self._loop.create_future()
         waiting = bind.framework.add_waiting_pod(bind.pod, bind.node_name, waits, answer.set_result)
         seconds, plugin = min((seconds, name) for name, seconds in waits.items())
+        rejection = (
+            f"rejected due to timeout after waiting {duration_from_seconds(seconds)} at plugin {plugin}"
+        )
+        end = waiting.fail if timeout_error else waiting.reject
         timer = self._context.system.timers.call_later(
-            seconds,
-            lambda: waiting.reject(
-                plugin,
-                f"rejected due to timeout after waiting {duration_from_seconds(seconds)} at plugin {plugin}",
-            ),
+            seconds, partial(end, plugin, timeout_error or rejection)
         )
         self._binding -= 1
         self.start()

@@ -257,16 +257,16 @@ class Framework:
         state: CycleState,
         pod: Pod,
         node_name: str,
-        wait: Callable[[Mapping[str, float]], Awaitable[Status]],
+        wait: Callable[[Mapping[str, float], str], Awaitable[Status]],
     ) -> Status:
-        """Runs the PreBind plugins. If a plugin returns Wait, ``wait({plugin name: timeout in seconds})`` is
-        awaited until the plugin allows the pod or times out.
+        """Runs the PreBind plugins. If a plugin returns Wait, ``wait({plugin name: timeout in seconds}, error)``
+        is awaited until the plugin allows the pod or times out. ``error`` is the plugin's ``timeout_error``, if any.
         """
         for plugin in self.pre_bind:
             status = await plugin.pre_bind(state, pod, node_name) or SUCCESS
             if status.code is Code.WAIT:
                 seconds = self._profile.timeouts.get(plugin.name, PRE_BIND_TIMEOUT_SECONDS)
-                status = await wait({plugin.name: seconds})
+                status = await wait({plugin.name: seconds}, getattr(plugin, "timeout_error", ""))
             if not status.is_success:
                 return _add_plugin_name_to_status(status, "PreBind", plugin)
         return SUCCESS

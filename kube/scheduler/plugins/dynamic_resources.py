@@ -80,6 +80,7 @@ class _ClaimsState(Struct, eq=False):
 
 class DynamicResources(VectorPlugin):
     name = "DynamicResources"
+    timeout_error = "device binding timeout: context deadline exceeded"
 
     def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle

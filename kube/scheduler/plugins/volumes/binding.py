@@ -36,6 +36,7 @@ _ADD_OR_UPDATE: Final = ActionType.ADD | ActionType.UPDATE_OTHER
 
 class VolumeBinding(VectorPlugin):
     name = "VolumeBinding"
+    timeout_error = "binding volumes: context deadline exceeded"
 
     def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle
