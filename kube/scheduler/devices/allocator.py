@@ -7,6 +7,7 @@ their claims.
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from msgspec import Struct
@@ -169,6 +170,10 @@ class _AllocationSearch:
                 claim, request, device.id
             ) and self._reserve_device_and_continue_search(claim, request, device, rest):
                 return True
+            # Without this, a node that is one device short would be tried with every subset of its devices.
+            later = self._iter_candidate_device_indexes(known, constraints, position + 1)
+            if missing > 1 and len(tuple(islice(later, missing))) < missing:
+                break
         return False
 
     def _iter_candidate_device_indexes(

@@ -262,3 +262,17 @@ def test_a_configuration_is_stored_once_and_names_no_requests_if_it_is_for_all(n
     (devices,) = machine.allocator.allocate(node("n"), [claim], [requests])
     config = build_allocation_result(claim, requests, devices, "n", random.Random(1)).devices.config
     assert [each.requests for each in config] == [stored]
+
+
+def test_a_node_that_is_one_device_short_is_rejected_without_a_timeout():
+    machine = Machine(resource_slice("n", *(device(f"d{i}") for i in range(31))))
+    assert machine.give(device_claim("c", request(count=32))) is None
+
+
+def test_a_group_that_is_one_device_short_is_passed_over_without_a_timeout():
+    devices = (device(f"d{i}", colour="r" if i < 19 else "g") for i in range(39))
+    same = (DeviceConstraint(match_attribute=f"{DRIVER}/colour"),)
+    (found,) = Machine(resource_slice("n", *devices)).give(
+        device_claim("c", request(count=20), constraints=same)
+    )
+    assert {name for _, name in found} == {f"d{i}" for i in range(19, 39)}
