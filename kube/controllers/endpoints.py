@@ -92,6 +92,30 @@ def build_subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset
         addresses[key] = address
         for port in _build_endpoint_ports(service, pod):
             by_port.setdefault(port, {})[key] = ready
+    return _pack_subsets(addresses, by_port)
+
+
+def repack_subsets(subsets: Iterable[EndpointSubset]) -> tuple[EndpointSubset, ...]:
+    """Returns the subsets in the form of ``build_subsets``. An address that is listed as both ready and not
+    ready for a port is not ready.
+    """
+    addresses: dict[Address, EndpointAddress] = {}
+    by_port: dict[EndpointPort | None, dict[Address, bool]] = {}
+    for subset in subsets:
+        for ready, listed in ((True, subset.addresses), (False, subset.not_ready_addresses)):
+            for address in listed:
+                key = (address.ip, address.target_ref.uid if address.target_ref else "")
+                addresses.setdefault(key, address)
+                for port in subset.ports or (None,):
+                    known = by_port.setdefault(port, {})
+                    known[key] = ready and known.get(key, True)
+    return _pack_subsets(addresses, by_port)
+
+
+def _pack_subsets(
+    addresses: Mapping[Address, EndpointAddress],
+    by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
+) -> tuple[EndpointSubset, ...]:
     return tuple(
         _build_subset(addresses, ready, ports) for ready, ports in _group_ports_by_addresses(by_port)
     )
@@ -119,10 +143,10 @@ def _port_sort_key(port: EndpointPort) -> tuple[str, int, str]:
 def _group_ports_by_addresses(
     by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
 ) -> list[tuple[Mapping[Address, bool], tuple[EndpointPort, ...]]]:
-    """Groups the ports that have the same addresses. Returns (readiness by address, ports) pairs."""
-    groups: dict[frozenset[Address], tuple[Mapping[Address, bool], list[EndpointPort]]] = {}
+    """Groups the ports that have the same addresses and readiness. Returns (readiness by address, ports) pairs."""
+    groups: dict[frozenset[tuple[Address, bool]], tuple[Mapping[Address, bool], list[EndpointPort]]] = {}
     for port, ready in by_port.items():
-        group = groups.setdefault(frozenset(ready), (ready, []))
+        group = groups.setdefault(frozenset(ready.items()), (ready, []))
         if port is not None:
             group[1].append(port)
     found = [(ready, tuple(sorted(ports, key=_port_sort_key))) for ready, ports in groups.values()]

@@ -16,6 +16,7 @@ from kube.apimachinery.errors import ignoring_errors
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.events import WARNING
+from kube.controllers.endpoints import repack_subsets
 from kube.controllers.endpointslice.reconciler import (
     MANAGED_BY,
     SERVICE_NAME,
@@ -51,7 +52,7 @@ class MirroredEndpoints(Struct):
 
 def mirror_subsets(subsets: Iterable[EndpointSubset]) -> MirroredEndpoints:
     found = MirroredEndpoints()
-    for subset in subsets:
+    for subset in repack_subsets(subsets):
         ports = tuple(
             EndpointPort(
                 name=each.name, port=each.port, protocol=each.protocol, app_protocol=each.app_protocol

@@ -40,6 +40,20 @@ def test_addresses_are_sorted_by_type_and_ports():
     assert many.skipped == 5
 
 
+def test_subsets_with_the_same_addresses_share_a_slice():
+    found = mirror_subsets([subset("10.0.0.1"), subset("10.0.0.1", port=90)])
+    assert [[port.port for port in ports] for _, ports in found.endpoints] == [[80, 90]]
+
+
+def test_an_address_that_is_also_listed_as_not_ready_is_not_ready_for_that_port_only():
+    found = mirror_subsets([subset("10.0.0.1"), subset(ill=("10.0.0.1",)), subset("10.0.0.1", port=90)])
+    ready = {
+        ports[0].port: [each.conditions.ready for each in members.values()]
+        for (_, ports), members in found.endpoints.items()
+    }
+    assert ready == {80: [False], 90: [True]}
+
+
 async def test_endpoints_are_mirrored_as_long_as_the_service_has_no_selector(cluster):
     cluster.run("endpointslicemirroring")
     client = cluster.client
