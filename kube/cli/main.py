@@ -157,6 +157,18 @@ def kube() -> None:
     """A whole Kubernetes in one process: API server, scheduler, controllers and nodes."""
 
 
+def _suggest_detach(error: click.UsageError) -> click.UsageError:
+    """Click finds no similar option for ``-d``, which other tools have."""
+    is_guess = isinstance(error, click.NoSuchOption) and error.option_name == "-d"
+    if (
+        is_guess
+        and error.ctx is not None
+        and any("--detach" in each.opts for each in error.ctx.command.params)
+    ):
+        return click.NoSuchOption("-d", possibilities=["--detach"], ctx=error.ctx)
+    return error
+
+
 def main() -> None:
     """The console script. A user error prints one line and exits with code 1 or 2, without a traceback."""
     # If stdout is closed, the next file opened would get descriptor 1. Let /dev/null take it.
@@ -165,11 +177,7 @@ def main() -> None:
     try:
         kube.main(prog_name="kube", standalone_mode=False)
     except click.UsageError as error:
-        if isinstance(error, click.NoSuchOption) and error.option_name == "-d" and error.ctx is not None:
-            error.possibilities = [
-                each for option in error.ctx.command.params for each in option.opts if each == "--detach"
-            ]
-        error.show()
+        _suggest_detach(error).show()
         sys.exit(2)
     except click.ClickException as error:
         error.show()

@@ -129,7 +129,7 @@ def resolve_features(
         _validate_gate_setting(name, defaults.version, is_on=is_on)
     if defaults is LATEST:
         chosen |= _pod_group_gates(chosen, runtime_config or {})
-    for name, gate in FEATURE_SPECS.items():
+    for name, gate in FEATURE_SPECS.items() if stages else ():
         if (stage := gate.stage_in_version(defaults.version)) in stages:
             chosen.setdefault(name, stages[stage])
     found = (

@@ -11,7 +11,6 @@ from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from functools import partial
 from http import HTTPStatus
-from itertools import chain
 from typing import Any, Final, cast
 from urllib.parse import quote_from_bytes
 
@@ -42,11 +41,12 @@ from kube.apiserver.http.messages import (
     Piece,
     ResponseStreamSource,
     StreamWriter,
+    compute_piece,
+    peek_body,
     text_response,
 )
 from kube.apiserver.http.write_buffers import shrink_write_buffers
 from kube.base.clock import Clock
-from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
@@ -398,10 +398,10 @@ class Connection(asyncio.Protocol):
             return
         pieces: Iterator[Piece] | None = None
         if not isinstance(body, bytes):
-            body, pieces = await _peek_body(body)
+            body, pieces = await peek_body(body)
         if request.method == "HEAD" or old:
             if pieces is not None:
-                body = b"".join([await _compute_chunk_bytes(piece) for piece in pieces])
+                body = b"".join([await compute_piece(piece) for piece in pieces])
         elif pieces is not None or len(body) > GZIP_THRESHOLD_BYTES:
             gzipped = accepts_gzip(request.header("Accept-Encoding"))
             if pieces is None and gzipped:
@@ -441,7 +441,7 @@ class Connection(asyncio.Protocol):
             response.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
         self.write(self._encode_response_head(response, None))
         for piece in pieces:
-            data = await _compute_chunk_bytes(piece)
+            data = await compute_piece(piece)
             if packer is not None:
                 data = packer.compress(data)
             if data:
@@ -593,18 +593,3 @@ class _CancelOnDisconnectStream:
 
 def _status_text(status: HTTPStatus) -> str:
     return f"{status.value} {status.phrase}"
-
-
-async def _compute_chunk_bytes(piece: Piece) -> bytes:
-    return piece if isinstance(piece, bytes) else await offload(piece)
-
-
-async def _peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:
-    """Returns (body, None) if the body is a single chunk, otherwise (b"", an iterator over all chunks)."""
-    first = b""
-    for piece in pieces:
-        if first := await _compute_chunk_bytes(piece):
-            break
-        await asyncio.sleep(0)
-    second = next(pieces, None)
-    return (first, None) if second is None else (b"", chain((first, second), pieces))

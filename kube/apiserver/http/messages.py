@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
+from itertools import chain
 from types import MappingProxyType
 from typing import Any, ClassVar, Final, Protocol
 from urllib.parse import parse_qsl, unquote
@@ -314,3 +315,18 @@ Handler = Callable[[HttpRequest], Awaitable[HandlerResponse]]
 
 def text_response(status: int, body: str) -> HttpResponse:
     return HttpResponse(status, body.encode(), TEXT, (("X-Content-Type-Options", "nosniff"),))
+
+
+async def compute_piece(piece: Piece) -> bytes:
+    return piece if isinstance(piece, bytes) else await offload(piece)
+
+
+async def peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:
+    """Returns (body, None) if the body is a single chunk, otherwise (b"", an iterator over all chunks)."""
+    first = b""
+    for piece in pieces:
+        if first := await compute_piece(piece):
+            break
+        await asyncio.sleep(0)
+    second = next(pieces, None)
+    return (first, None) if second is None else (b"", chain((first, second), pieces))

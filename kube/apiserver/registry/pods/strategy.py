@@ -100,8 +100,8 @@ def _bump_generation_if_changed(new: Pod, old: Pod) -> Pod:
 
 class PodStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps the old owner references and deletion timestamp. Also keeps the QoS class, observed generations and, since 1.37,
-        ResourceClaim statuses if the new status omits them.
+        """Keeps the old owner references and deletion timestamp. Also keeps the QoS class, observed
+        generations and, since 1.37, ResourceClaim statuses if the new status omits them.
         """
         meta = new.metadata
         if meta.owner_references != old.metadata.owner_references:
