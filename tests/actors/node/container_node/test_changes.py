@@ -137,12 +137,12 @@ spec:
   - &container
     name: one
     image: IMAGE
-    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /memory/$0.full && exec sleep 1000', one]
-    readinessProbe: {exec: {command: [test, -e, /memory/one.full]}, periodSeconds: 1}
+    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /full && exec sleep 1000', one]
+    readinessProbe: {exec: {command: [test, -e, /full]}, periodSeconds: 1}
     volumeMounts: [{name: memory, mountPath: /memory}]
   - <<: *container
     name: two
-    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /memory/$0.full && exec sleep 1000', two]
+    command: [sh, -c, 'head -c 10000000 /dev/zero >/memory/$0 && touch /full && exec sleep 1000', two]
 """
 
 
