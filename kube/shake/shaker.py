@@ -69,6 +69,7 @@ if TYPE_CHECKING:
         WorkerPool = Any
 
 _DISPATCH_SECONDS: Final = 0.05
+_ELECTIONS_NOTE: Final = "Status fields with leader, primary or master in their names were not compared, because elections among real pods are random."
 _NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
 
 
@@ -161,7 +162,7 @@ class FaultTrialRunner:
             self.result.notes += describe_failing_reconciles(self._baseline_runs)
             self.result.notes += describe_missing_liveness_check(self._baseline_runs)
             if self._settings.has_real_nodes:
-                self.result.notes += describe_waiting_containers(self._baseline_runs)
+                self.result.notes += [*describe_waiting_containers(self._baseline_runs), _ELECTIONS_NOTE]
             else:
                 self.result.notes += describe_unreachable_addresses(self._baseline_runs, self._masks)
             if NO_STALE_LISTS_SKIP_REASON in self.result.left_out and not self._settings.only:
