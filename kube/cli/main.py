@@ -165,7 +165,7 @@ def _suggest_detach(error: click.UsageError) -> click.UsageError:
         and error.ctx is not None
         and any("--detach" in each.opts for each in error.ctx.command.params)
     ):
-        return click.NoSuchOption("-d", possibilities=["--detach"], ctx=error.ctx)
+        return click.UsageError("No such option '-d'. Did you mean '--detach'?", error.ctx)
     return error
 
 
