@@ -22,6 +22,7 @@ from benchmarks.results import percentile
 from kube import ApiError, Cluster, Informer
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
+from kube.base.processes import descendants
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.client.wait import has_condition
 from kube.sdk import sources
@@ -177,7 +178,7 @@ async def measure(report: Report, options: Namespace, sample: Mapping[str, Any],
         await operator.start()
         try:
             await load(report, options, sample, checked, cluster, operator=operator, observer=observer)
-            report.orphan_seconds += processor_seconds(operator.pids()[1:])
+            report.orphan_seconds += processor_seconds(list_processes(operator)[1:])
         finally:
             await operator.stop()
 
@@ -223,7 +224,11 @@ async def load(
         informer.listen(observer.object_changed)
         observer.requests.clear()
         observer.failed = 0
-        used, own, began = processor_seconds(operator.pids()), time.process_time(), time.perf_counter()
+        used, own, began = (
+            processor_seconds(list_processes(operator)),
+            time.process_time(),
+            time.perf_counter(),
+        )
         for number in range(options.count):
             await asyncio.sleep(began + number / options.rate - time.perf_counter() if options.rate else 0)
             observer.check_operator()
@@ -239,7 +244,7 @@ async def load(
     observer.check_operator()
     if share > SATURATED:
         report.note("The cluster used a whole core, so the operator may be faster than these figures.")
-    used = processor_seconds(operator.pids()) - used
+    used = processor_seconds(list_processes(operator)) - used
     report.row("objects ready", "1/s", better="more").samples.append(
         options.count / (observer.last_ready - began)
     )
@@ -248,7 +253,7 @@ async def load(
         row = report.row(name, "ms", chart="Time until ready", is_detail=rank == 100)
         row.samples.append(percentile(observer.latencies, rank) * 1e3)
     report.row("operator: peak memory", "MB").samples.append(
-        sum(megabytes(pid, "VmHWM") for pid in operator.pids())
+        sum(megabytes(pid, "VmHWM") for pid in list_processes(operator))
     )
     report.row("operator: processor time for each object", "ms", chart="Processor time").samples.append(
         used / options.count * 1e3
@@ -270,3 +275,8 @@ def add_requests(report: Report, observer: Observer, objects: int) -> None:
         if row.chart == "Requests":
             row.samples += [0.0] * (runs - len(row.samples))
             row.samples.append(counts.get(row.name.removeprefix("requests: "), 0) / objects)
+
+
+def list_processes(operator: SubprocessProgram) -> list[int]:
+    """Returns the PIDs of the operator and its descendants, or an empty list if it has ended."""
+    return [] if operator.exit_reason() is not None else [operator.pid, *descendants(operator.pid)]

@@ -92,7 +92,7 @@ class DumpReader:
     def __init__(self, name: str) -> None:
         self._name = name
         self._allowance = _INITIAL_UNPACK_LIMIT_BYTES
-        self._room = get_memory_limit_bytes() / _MEMORY_FACTOR
+        self._room = (get_memory_limit_bytes() - _CLUSTER_BYTES) / _MEMORY_FACTOR
         self.skipped: list[str] = []
         """The files in the dump that were not read, although they might contain Kubernetes objects."""
 

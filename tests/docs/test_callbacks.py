@@ -83,6 +83,10 @@ AWAITED = {
 MADE_BY_THE_PROJECT = ("Environment(", "Faults(", "PodProgram(", "Rule(")
 
 
+def is_documented(method, stub, summary):
+    return f"def {method}(" in stub or f"`{method}`" in summary.partition("describes its other methods")[2]
+
+
 def _parameters():
     """The name and annotation of each parameter of a public function, constructor or method."""
     for module in map(import_module, PUBLIC):
@@ -96,7 +100,7 @@ def _parameters():
                     for method, function in inspect.getmembers(value, inspect.isfunction)
                     if method not in hidden
                     and (method == "__call__" or not method.startswith("_"))
-                    and f"def {method}(" in entry(module.__name__, name)[0]
+                    and is_documented(method, *entry(module.__name__, name)[:2])
                 }
             for owner, function in functions.items():
                 if hasattr(function, "__struct_fields__"):

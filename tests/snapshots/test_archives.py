@@ -156,7 +156,7 @@ def test_a_dump_of_some_namespaces_says_so_even_after_it_was_saved(load, files, 
 
 
 def test_a_dump_that_is_too_large_for_memory_gets_a_message(load, monkeypatch):
-    monkeypatch.setattr(archives, "get_memory_limit_bytes", lambda: 1 << 20)
+    monkeypatch.setattr(archives, "get_memory_limit_bytes", lambda: 129 << 20)
     with pytest.raises(SnapshotError, match="dump is too large for the memory of this machine"):
         load(CLUSTER_INFO + b" " * (1 << 18))
 

@@ -45,6 +45,8 @@ else:
 
 MIN_WATCH_SECONDS: Final = 1800.0
 """Upstream's --min-request-timeout. A watch without timeoutSeconds lasts one to two times this long."""
+_GROUPS_OF_CONSTANT_DEFAULTS: Final = ("rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io")
+"""The server's other objects, such as IPAddresses and APIServices, follow from what users create."""
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
 
@@ -159,7 +161,9 @@ class VerbDispatcher:
         ctx = self._build_context(request, user, [], field_manager, None)
         target = self._get_served_resource_context(resource, "")
         try:
-            known, key = _get_prepared_default_objects(self._features), (encode(obj), field_manager)
+            is_constant = resource.group in _GROUPS_OF_CONSTANT_DEFAULTS
+            known = _get_prepared_default_objects(self._features) if is_constant else {}
+            key = encode(obj) if is_constant else b"", field_manager
             if key not in known:
                 known[key] = await target.set_defaults_and_managed_fields(ctx, None, obj)
             time = time_from_unix_seconds(ctx.now)

@@ -99,9 +99,13 @@ def test_an_invalid_manifest_for_fit_is_reported_by_its_own_name(tmp_path: Path)
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces a limit on the address space")
 def test_a_dump_that_loads_but_is_too_large_to_run_gets_a_message(tmp_path: Path) -> None:
     dump = write_dump(tmp_path, [*HEALTHY, *deployment("many", ["a1"] * 3000, 1)])
-    command = 'ulimit -v 220000; exec "$0" -m kube simulate --fewest-nodes --from "$1"'
-    done = subprocess.run(
-        ["sh", "-c", command, sys.executable, dump], capture_output=True, text=True, check=False
-    )
+    program = """if True:
+        import resource, kube.cli.main, kube.cli.simulate.questions, kube.snapshots.dump
+        mapped = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+        resource.setrlimit(resource.RLIMIT_AS, (mapped + (170 << 20),) * 2)
+        kube.cli.main.main()
+    """
+    command = [sys.executable, "-c", program, "simulate", "--fewest-nodes", "--from", dump]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert done.stderr.startswith(f"Error: {dump} is too large for the memory")
