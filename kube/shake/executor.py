@@ -51,7 +51,9 @@ class TrialExecutor:
     async def execute(
         self, fault: PlannedFault | None, observe: Observer, *, is_patient: bool, number: int
     ) -> Execution:
-        """Runs a trial, or a baseline run if ``fault`` is None. See ``FaultInjectionTrial.run`` for ``number``."""
+        """Runs a trial, or a baseline run if ``fault`` is None. ``number`` counts the baseline runs, so that
+        each gets different resourceVersions.
+        """
         if fault is None:
             return await self._run_test(None, is_patient=is_patient, number=number, observe=observe)
         if fault.action != "change":

@@ -548,7 +548,7 @@ def entry(package: str, name: str) -> tuple[str, str, set[Origin]]:
     body = "\n".join(stub.members(package, name, getattr(import_module(package), name)))
     if names := ", ".join(f"`{each}`" for each in sorted(stub.described_elsewhere)):
         other = DESCRIBED_AT[name]
-        summary += f" [`{other}`](#{other.lower()}) describes its other methods: {names}."
+        summary += f" [`{other}`](#{other.lower()}) describes its other methods:\n{fill(names, 110)}."
     return f"class {name}({bases}):\n{indent(body or '...', '    ')}", summary, stub.used
 
 

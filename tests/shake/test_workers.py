@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reas
 
 VERDICTS = [(KILL, "finding"), ("kill:create ConfigMap default/second", "clean")]
 QUICK: dict[str, Any] = {"nodes": 0, "runs": 2, "quiet": 0.1, "patience": 1, "timeout": 300, "check": False}
+"""Arguments of ``shake`` for short trials. It returns findings instead of raising them."""
 
 
 def shake_script(source: str, only: str) -> tuple[list[tuple[str, str]], list[str]]:
