@@ -58,6 +58,8 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
     cross_checks.check_control_plane_stays(removed, control_plane)
 
     summary = f"{left:,} of {pluralize(len(nodes), 'node')} hold all pods{f' but {len(unplaced):,}' if unplaced else ''}."
+    if not left:
+        summary = "No node is needed, because there are no pods to run."
     if homeless := sum(each.outcome == "fails" for each in entries):
         summary = f"The nodes do not hold all pods: {pluralize(homeless, 'pod')} found no node. {left:,} of {len(nodes):,} hold the others."
     findings = list(dict.fromkeys(each.reason for each in trial.result.workloads if each.reason))

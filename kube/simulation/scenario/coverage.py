@@ -181,19 +181,21 @@ def find_dump_omissions(
 def find_quota_omissions(
     origin: SourceCluster,
     initial: Sequence[tuple[Pod, str]],
+    final: Sequence[Pod],
     workloads: Sequence[Availability],
     *,
     has_new_workloads: bool,
 ) -> Iterator[tuple[str, Omission]]:
-    """Yields (subject, omission) if a run needs more pods than the dump has, and the dump may lack what limits
-    them. LimitRanges matter only for new workloads, since the pods of the others were admitted.
+    """Yields (subject, omission) if a run created pods, and the dump may lack what limits them. A quota can delay
+    or refuse even a replacement. LimitRanges count only for new workloads, since the others' pods were admitted.
     """
+    known = {pod.metadata.uid for pod, _ in initial}
     present = Counter(workload for _, workload in initial) | Counter(dict(_iter_reported_pods(origin)))
-    grows = any(
+    has_new_pods = any(pod.metadata.uid not in known for pod in final) or any(
         max((each.desired, *each.desired_over_time)) > max(each.initial, present[each.name])
         for each in workloads
     )
-    kinds = (ResourceQuota, LimitRange) if has_new_workloads else (ResourceQuota,) if grows else ()
+    kinds = (ResourceQuota, LimitRange) if has_new_workloads else (ResourceQuota,) if has_new_pods else ()
     if origin.is_dump and (absent := [kind.__name__ for kind in kinds if not origin.objects_of_kind(kind)]):
         advice = "if the cluster has some, add quota,limits to kubectl get"
         yield CLUSTER, Omission("no-quotas", f"the dump has no {' and no '.join(absent)}; {advice}")

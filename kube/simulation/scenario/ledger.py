@@ -32,7 +32,7 @@ ACCEPTABLE_REASONS: Final = {
     "missing-nodes": "the dump lacks these nodes",
     "namespaces": "other namespaces may be missing",
     "no-budgets": "the dump has no PodDisruptionBudgets",
-    "no-quotas": "a namespace may refuse the additional pods",
+    "no-quotas": "a namespace may refuse the new pods",
     "unread": "some objects could not be read",
     "no-zone": "these nodes lack the label topology.kubernetes.io/zone",
     "no-price": "these nodes have no price",

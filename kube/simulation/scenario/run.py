@@ -310,7 +310,7 @@ class ScenarioRun:
             is_extended = bool(added) or any(map(has_pods, self.loaded.objects.values()))
             omissions += find_dump_omissions(origin, initial)
             omissions += find_quota_omissions(
-                origin, initial, result.availability, has_new_workloads=is_extended
+                origin, initial, pods, result.availability, has_new_workloads=is_extended
             )
         return Trial(
             result=result,

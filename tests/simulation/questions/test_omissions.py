@@ -33,7 +33,8 @@ from tests.simulation.scenario.objects import pod_spec, workload
 pytestmark = pytest.mark.long
 
 NODES = [node("a1", "a"), node("b1", "b"), node("b2", "b")]
-HEALTHY = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
+WITHOUT_QUOTA = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
+HEALTHY = [*WITHOUT_QUOTA, quota()]
 LIMITS = [quota(), limit_range()]
 OPERATED = pod(
     "db-0", "a1", {"containers": [container("db", 500)]}, owned_by("Database", "db", "example.com/v1")
@@ -57,7 +58,7 @@ def reasons(answer: SimulationAnswer) -> set[str]:
         ([*HEALTHY, *deployment("gang", ["a1", "b1"], schedulerName="volcano"), budget("gang")], "scheduler"),
         ([*HEALTHY, *job("once", "a1", 500, backoffLimit=0)], "job"),
         ([*HEALTHY, *deployment("api", ["a1", "b1", "b2"])[:-1], budget("api")], "missing-pods"),
-        (HEALTHY[:-1], "no-budgets"),
+        ([*WITHOUT_QUOTA[:-1], quota()], "no-budgets"),
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )
@@ -146,7 +147,7 @@ def test_a_workload_that_is_not_deployed_yet(
     manifest: Tree, outcome: str, summary: str, tmp_path: Path
 ) -> None:
     (path := tmp_path / "new.json").write_text(json.dumps(manifest))
-    answer = compute_headroom(simulator(tmp_path, [*HEALTHY, *LIMITS]), path)
+    answer = compute_headroom(simulator(tmp_path, [*WITHOUT_QUOTA, *LIMITS]), path)
     assert (answer.outcome, answer.summary[: len(summary)]) == (outcome, summary)
 
 
@@ -155,12 +156,23 @@ def test_a_workload_that_is_not_deployed_yet(
 )
 def test_leaving_out_what_refuses_a_new_workload_gives_no_yes(limits: list[Tree], tmp_path: Path) -> None:
     (path := tmp_path / "new.json").write_text(json.dumps(workload("new", 2, cpu="1")))
-    assert compute_headroom(simulator(tmp_path, [*HEALTHY, *limits]), path).outcome == "fails"
+    assert compute_headroom(simulator(tmp_path, [*WITHOUT_QUOTA, *limits]), path).outcome == "fails"
     answer = compute_headroom(
-        simulator(tmp_path, [*HEALTHY, *(each for each in limits if each in LIMITS)]), path
+        simulator(tmp_path, [*WITHOUT_QUOTA, *(each for each in limits if each in LIMITS)]), path
     )
     assert (answer.outcome, reasons(answer)) == ("unchecked", {"no-quotas"})
     assert answer.summary == "10 replicas of deployment/new fit, but quotas could not be checked."
+
+
+def test_leaving_out_the_quota_that_refuses_replacements_gives_no_yes(tmp_path: Path) -> None:
+    assert survive(tmp_path, [*WITHOUT_QUOTA, quota(1)]).outcome == "fails"
+    answer = survive(tmp_path, WITHOUT_QUOTA)
+    assert (answer.outcome, reasons(answer)) == ("unchecked", {"no-quotas"})
+
+
+def test_a_cluster_without_pods_needs_no_node(tmp_path: Path) -> None:
+    summary = find_fewest_nodes(simulator(tmp_path, NODES)).summary
+    assert summary == "Not all could be checked: no node is needed, because there are no pods to run."
 
 
 @pytest.mark.parametrize(("replicas", "outcome"), [(1, "holds"), (3, "unchecked")])
@@ -168,7 +180,7 @@ def test_a_scenario_needs_the_quotas_only_if_it_adds_pods(
     replicas: int, outcome: str, tmp_path: Path
 ) -> None:
     steps = [{"at": 0, "scale": "deployment/web", "replicas": replicas}]
-    path = simulator(tmp_path, HEALTHY).save(
+    path = simulator(tmp_path, WITHOUT_QUOTA).save(
         "scale", {"duration": 60, "steps": steps, "expect": [{"stepsComplete": True}]}
     )
     assert simulate(path).outcome == outcome

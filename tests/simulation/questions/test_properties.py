@@ -74,7 +74,7 @@ class Generated:
                 dumps.pod("bare", self._place("bare", 300, 1)[0], spec, {"labels": {"app": "bare"}})
             )
 
-        self.spare_pods = 0 if seed % 7 == 6 else 1000
+        self.spare_pods = {5: -2, 6: 0}.get(seed % 7, 1000)
         self.objects.append(dumps.quota(sum(map(len, self.places.values())) + self.spare_pods))
 
     def _add_deployment(
@@ -140,7 +140,7 @@ def check_yes(question: str, cluster: Generated, answer: SimulationAnswer, trial
             f"{len(trials[0].nodes)} of {len(cluster.zones)} nodes hold all pods."
         )
     elif question == "fit":
-        assert cluster.spare_pods
+        assert cluster.spare_pods > 0
         assert int(answer.rows[0][2]) == sum(
             cluster.free[each] // cluster.size["web"] for each in cluster.allowed["web"]
         )
