@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from kube.shake.core.connections import can_follow_from_failed_connection, name_unreachable_addresses
 from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.judge import (
     find_differences_before_fault,
@@ -44,6 +45,7 @@ class TrialEvaluator:
     findings: list[Finding]
     masks: VolatileFieldMasks
     masks_of_changes: VolatileFieldMasks
+    has_real_nodes: bool
     noise: NoisyFieldDetector
     replay_command: Callable[[str], str]
     run_trial: Callable[[PlannedFault], Awaitable[RecordedRun]]
@@ -146,16 +148,26 @@ class TrialEvaluator:
 
     def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
         found = find_new_differences_after_fault(self.baseline_runs, run, self.masks)
-        return [each for each in found if not self._explain_premature(run, each)]
+        return [
+            each for each, cause in zip(found, self._find_other_causes(run, found), strict=True) if not cause
+        ]
 
-    def _explain_premature(self, run: RecordedRun, difference: Difference) -> str:
-        expected = truncate_baselines_to_checkpoint(run, self.baseline_runs)
-        return explain_premature_difference(difference, run, expected, self.baseline_runs)
+    def _find_other_causes(self, run: RecordedRun, found: Sequence[Difference]) -> list[str]:
+        """Returns for each difference what may have caused it instead of the fault, or ""."""
+        expected, unreachable = truncate_baselines_to_checkpoint(run, self.baseline_runs), ""
+        if not self.has_real_nodes and any(map(can_follow_from_failed_connection, found)):
+            unreachable = name_unreachable_addresses([*self.baseline_runs, run], self.masks)
+        return [
+            f"the operator can't reach {unreachable}"
+            if unreachable and can_follow_from_failed_connection(each)
+            else explain_premature_difference(each, run, expected, self.baseline_runs)
+            for each in found
+        ]
 
     def _verdict_when_no_bug_found(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean" or "not confirmed" for a run that showed no bug."""
-        if premature := find_new_differences_after_fault(self.baseline_runs, run, self.masks):
-            return "not confirmed", f"{premature[0].what}, but {self._explain_premature(run, premature[0])}"
+        if explained := find_new_differences_after_fault(self.baseline_runs, run, self.masks):
+            return "not confirmed", f"{explained[0].what}, but {self._find_other_causes(run, explained)[0]}"
         # If the run was unusual even before the fault, that could hide the fault's effect.
         if early := find_differences_before_fault(self.baseline_runs, run, self.masks):
             return "not confirmed", f"before the fault: {early[0].what}"

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import uvloop
+from msgspec.structs import replace
 
 from kube.base import logging
 from kube.base.processes import descendants, kill_all
@@ -166,13 +167,22 @@ class _Worker:
             self._network.start_recording()
         async with TaskOwner("worker") as tasks:
             tasks.start(self._sample_memory(), name="memory")
-            return await job.work(self._send_unfinished_run)
+            execution = await job.work(self._send_unfinished_run)
+        if isinstance(execution.result, RecordedRun):
+            return execution._replace(result=self._add_network_evidence(execution.result))
+        return execution
+
+    def _add_network_evidence(self, run: RecordedRun) -> RecordedRun:
+        is_unroutable = self._network is not None and self._network.has_unroutable_connections()
+        return replace(run, has_unroutable_connections=is_unroutable)
 
     def _list_unreached(self) -> set[Destination]:
         return set() if self._network is None else self._network.list_unreached()
 
     def _send_unfinished_run(self, run: RecordedRun) -> None:
-        self._connection.sendall(encode_message(Reply(run, self._list_unreached())))
+        self._connection.sendall(
+            encode_message(Reply(self._add_network_evidence(run), self._list_unreached()))
+        )
 
     async def _sample_memory(self) -> None:
         seconds = _MEMORY_SAMPLE_SECONDS / 8

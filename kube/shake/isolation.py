@@ -35,7 +35,7 @@ _RTM_NEWROUTE, _NLM_F_REQUEST_ACK_CREATE, _RT_TABLE_MAIN, _RTPROT_BOOT, _RT_SCOP
     3,
     254,
 )
-_RTN_LOCAL, _RTN_UNREACHABLE, _RTA_DST, _RTA_OIF = 2, 7, 1, 4
+_RTN_LOCAL, _RTN_THROW, _RTA_DST, _RTA_OIF = 2, 9, 1, 4
 _SO_ATTACH_FILTER: Final = 26
 _TCP_HEADER_OFFSETS: Final = {socket.AF_INET: 20, socket.AF_INET6: 0}
 """A raw socket delivers the IP header only for IPv4."""
@@ -70,10 +70,11 @@ class IsolatedNetwork:
         with suppress(OSError):  # the host has no IPv6
             _add_route("::/0", _RTN_LOCAL)
             self._sniffers.append(_open_refusal_sniffer(socket.AF_INET6))
-        # Otherwise a connection to a pod would reach the operator's own port with the same number.
+        # Otherwise a connection to a pod would reach the operator's own port with the same number. The
+        # kernel counts the connections that fail on a throw route, but not those on an unreachable route.
         for cidr in cluster_ranges:
             with suppress(OSError):  # a repeated range
-                _add_route(cidr, _RTN_UNREACHABLE)
+                _add_route(cidr, _RTN_THROW)
         self._name_servers = []
         for host, port in parse_upstream_dns_servers(None) or [("127.0.0.1", 53)]:
             with suppress(OSError, ValueError):  # a repeated or link-local address
@@ -95,6 +96,12 @@ class IsolatedNetwork:
             each for each in self._attempts if each.is_loopback and _try_bind(each) == errno.EADDRINUSE
         }
         return self._attempts
+
+    @staticmethod
+    def has_unroutable_connections() -> bool:
+        """Returns whether a program has tried to connect to an IPv4 address in the cluster's ranges."""
+        names, values, *_ = map(str.split, Path("/proc/net/snmp").read_text().splitlines())
+        return values[names.index("OutNoRoutes")] != "0"
 
     def _record_refusal(self, sniffer: socket.socket) -> None:
         packet, (host, *_) = sniffer.recvfrom(64)

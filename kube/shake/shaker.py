@@ -399,6 +399,7 @@ class FaultTrialRunner:
             masks_of_changes=VolatileFieldMasks(
                 [*self._settings.ignore, *HISTORY_PATTERNS], cluster_ip_ranges
             ),
+            has_real_nodes=self._settings.has_real_nodes,
             noise=self._noise,
             replay_command=self._settings.replay,
             run_trial=self._run_trial,

@@ -56,6 +56,24 @@ def test_a_server_on_the_host_stays_reachable(condition: str, note: str) -> None
 
 
 @pytest.mark.usefixtures("real_node")
+@pytest.mark.parametrize(
+    ("kind", "connects", "verdict"),
+    [("pods", True, "not confirmed"), ("pods", False, "finding"), ("configmaps", True, "finding")],
+)
+def test_a_silently_failed_connection_casts_doubt_only_on_differences_in_pods(
+    kind: str, connects: bool, verdict: str
+) -> None:
+    spec = '"spec": {"containers": [{"name": "db", "image": "db"}]}, '
+    source = CARELESS.replace("configmaps", kind).replace(
+        '"metadata"', spec * (kind == "pods") + '"metadata"'
+    )
+    attempt = "socket.socket().connect_ex(('10.244.0.7', 5432))\n"
+    verdicts, notes = shake_script(attempt * connects + source, "kill:create */first")
+    assert [each for _, each in verdicts] == [verdict]
+    assert any("could not reach a pod or Service" in each for each in notes) == connects
+
+
+@pytest.mark.usefixtures("real_node")
 def test_without_namespaces_the_verdicts_are_the_same(tmp_path: Path) -> None:
     flags = ("--test=true", "--only=kill", "--jobs=3", "--output=json")
     # A user without an ID mapping may create no namespace.

@@ -31,7 +31,7 @@ def _iter_differences(
     run: RecordedRun, masks: VolatileFieldMasks, *, is_generated: bool
 ) -> Iterator[Difference]:
     # It is not the operator's fault that simulated pods don't respond.
-    is_cut_off = bool(find_failed_connections(run, masks))
+    is_cut_off = run.has_unroutable_connections or bool(find_failed_connections(run, masks))
     for crash in run.crashes:
         if not (crash.type == "traceback" and is_cut_off and is_connection_error(crash.message)):
             yield new_difference(crash.type, subject=crash.signature, detail=crash.message)

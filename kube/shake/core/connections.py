@@ -1,4 +1,4 @@
-"""Searches an operator's log for failed connections to the cluster's pods and Services.
+"""Finds an operator's failed connections to the cluster's pods and Services, and what they can explain.
 
 Simulated pods run no servers, so the operator can't complete a change that requires connecting to them.
 """
@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
+from kube.shake.core.differences import Difference, is_below_field
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.records import ObjectRef, RecordedRun
 
@@ -76,16 +77,29 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
     }
 
 
-def describe_unreachable_addresses(baseline: Sequence[RecordedRun], masks: VolatileFieldMasks) -> list[str]:
-    """Returns a note if the operator can't reach a pod or Service in the last baseline run that tries to."""
-    for run in reversed(baseline):
+def name_unreachable_addresses(runs: Sequence[RecordedRun], masks: VolatileFieldMasks) -> str:
+    """Names the pods and Services that the operator can't reach in the last run that tries to, or returns ""."""
+    for run in reversed(runs):
         find_address = build_address_finder((ref for ref, _ in run.objects), masks, run.suffixes)
         if addresses := sorted({*map(find_address, run.log.splitlines())} - {""}):
-            return [
-                (
-                    f"The operator could not reach {', '.join(addresses[:3])}, because simulated pods run no servers. What it "
-                    "would do after connecting was not tested. Run those pods for real: as host programs with "
-                    "--runtime process --program IMAGE=COMMAND, or from their images with --runtime oci."
-                )
-            ]
+            return ", ".join(addresses[:3])
+    return "a pod or Service" if any(run.has_unroutable_connections for run in runs) else ""
+
+
+def can_follow_from_failed_connection(difference: Difference) -> bool:
+    """An operator that can't reach its database leaves a status half written, and relabels or restarts pods. How
+    far it gets depends on timing, which every fault changes.
+    """
+    return difference.key.kind == "Pod" or is_below_field(difference.key, "status.")
+
+
+def describe_unreachable_addresses(baseline: Sequence[RecordedRun], masks: VolatileFieldMasks) -> list[str]:
+    if addresses := name_unreachable_addresses(baseline, masks):
+        return [
+            (
+                f"The operator could not reach {addresses}, because simulated pods run no servers. What it "
+                "would do after connecting was not tested. Run those pods for real: as host programs with "
+                "--runtime process --program IMAGE=COMMAND, or from their images with --runtime oci."
+            )
+        ]
     return []

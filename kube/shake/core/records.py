@@ -148,6 +148,8 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The objects to whose deletion and re-creation the operator reacted after the run, or None if there was no
     such liveness probe. ``ANY_OBJECT`` stands for a reaction to any of them.
     """
+    has_unroutable_connections: bool = False
+    """Whether a program tried to connect to a simulated pod or Service. Only a network namespace shows this."""
     log: str = ""
     """The tail of the operator's output."""
 
