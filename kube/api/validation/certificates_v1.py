@@ -1,7 +1,5 @@
 """Validates CertificateSigningRequests.
 
-``spec.request`` must be one PEM block of the right type. The block's content is checked by the signer.
-
 Source of the semantics: pkg/apis/certificates/validation, KEP-1513.
 """
 
@@ -62,6 +60,15 @@ def validate_request(request: CertificateSigningRequest, field: Field) -> None:
     _validate_csr(request, None, field)
 
 
+def _validate_pkcs10(pem: bytes, field: Field) -> None:
+    from kube.base.wire.certificate_request import parse_certificate_request  # noqa: PLC0415  # lazy import: loads cryptography
+
+    try:
+        parse_certificate_request(pem, allow_sha1=True)
+    except ValueError as error:
+        field.report_invalid(pem, str(error))
+
+
 def _validate_csr(
     request: CertificateSigningRequest, old: CertificateSigningRequest | None, field: Field
 ) -> None:
@@ -69,6 +76,8 @@ def _validate_csr(
     spec, at = request.spec, field.child("spec", "request")
     if _pem_block_types(spec.request)[:1] != ["CERTIFICATE REQUEST"]:
         at.report_invalid(spec.request or None, "PEM block type must be CERTIFICATE REQUEST")
+    elif old is None:  # the spec is immutable
+        _validate_pkcs10(spec.request, at)
     _validate_usages(spec.usages, () if old is None else old.spec.usages, field.child("spec", "usages"))
     at = field.child("spec", "signerName")
     if spec.signer_name == _LEGACY_SIGNER and (old is None or old.spec.signer_name != _LEGACY_SIGNER):

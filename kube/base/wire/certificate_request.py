@@ -4,6 +4,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.x509.oid import NameOID
 from msgspec import Struct
 
@@ -23,13 +25,30 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
     names: Any = None
 
 
-def parse_certificate_request(pem: bytes) -> CertificateRequest:
-    """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key."""
+def parse_certificate_request(pem: bytes, *, allow_sha1: bool = False) -> CertificateRequest:
+    """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key.
+
+    ``cryptography`` verifies no SHA-1 signature. With ``allow_sha1``, such a request is accepted unverified.
+    """
+    try:
+        return _parse(pem, allow_sha1)
+    except (
+        UnsupportedAlgorithm,
+        x509.DuplicateExtension,
+        x509.InvalidVersion,
+        x509.UnsupportedGeneralNameType,
+    ) as error:
+        raise ValueError(str(error)) from None
+
+
+def _parse(pem: bytes, allow_sha1: bool) -> CertificateRequest:
     first_block = pem[pem.find(b"-----BEGIN ") :]  # text may precede it, such as that of `openssl req -text`
     if not first_block.startswith(_CSR_PEM_HEADER):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
     request = x509.load_pem_x509_csr(first_block)
-    if not request.is_signature_valid:
+    if not (
+        request.is_signature_valid or (allow_sha1 and isinstance(request.signature_hash_algorithm, SHA1))
+    ):
         raise ValueError("the signature does not belong to the key")
 
     def get_subject_values(oid: x509.ObjectIdentifier) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ import pytest
 from kube.api.types.apiregistration_v1 import APIService
 from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.node_v1 import RuntimeClass
+from tests.base.wire.test_certificate_request import build_request
 
 META = {"name": "n", "resourceVersion": "1"}
 LABEL = (
@@ -34,7 +35,11 @@ SERVICE = {
 }
 REQUEST = {
     "metadata": {"name": "any NAME", "resourceVersion": "1"},
-    "spec": {"request": pem("CERTIFICATE REQUEST"), "signerName": "a.io/b", "usages": ["client auth"]},
+    "spec": {
+        "request": base64.b64encode(build_request()).decode(),
+        "signerName": "a.io/b",
+        "usages": ["client auth"],
+    },
 }
 C = "status.conditions"
 APPROVED = {"type": "Approved", "status": "True"}

@@ -62,6 +62,7 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import ZERO_TIME, MicroTime, to_seconds
+from tests.base.wire.test_certificate_request import build_request
 
 
 def meta(name="a", **more):
@@ -204,9 +205,17 @@ def pem(kind):
     return f"-----BEGIN {kind}-----\neA==\n-----END {kind}-----\n".encode()
 
 
+async def test_a_certificate_request_must_be_well_formed(api):
+    spec = CertificateSigningRequestSpec(
+        request=pem("CERTIFICATE REQUEST"), signer_name="example.com/s", usages=("client auth",)
+    )
+    with pytest.raises(ApiError, match=r"spec\.request: Invalid value"):
+        await api.create(CertificateSigningRequest(metadata=ObjectMeta(name="a"), spec=spec))
+
+
 async def test_the_server_says_who_asks_for_a_certificate(api):
     spec = CertificateSigningRequestSpec(
-        request=pem("CERTIFICATE REQUEST"),
+        request=build_request(),
         signer_name="example.com/s",
         usages=("client auth",),
         username="somebody else",
