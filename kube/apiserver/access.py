@@ -159,18 +159,22 @@ class AuthnAuthzStack:
             following = reload_on_change("authorization", modes, self._reload_authorization, clock, metrics)
             tasks.start(following, name="authorization configuration")
 
-    def _reload_authentication(self, found: AuthenticationConfiguration) -> None:
+    async def _reload_authentication(self, found: AuthenticationConfiguration) -> None:
+        """Raises ConnectionError if an issuer's keys can't be fetched, so that a typo locks nobody out."""
+        from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # lazy import: imports CEL
+
         if found.anonymous != self._authentication.configuration.anonymous:
             raise ConfigurationError("anonymous: Forbidden: changed from initial configuration file")
         reloaded = replace(self._authentication, configuration=found)
         require_authn_feature_gates(reloaded, self._features)
+        external = tuple(self._external_authenticators(reloaded))
+        for each in external:
+            if isinstance(each, OidcAuthenticator):
+                await each.keys.require_keys()
         self._authentication = reloaded
-        self._bearer.tokens = (
-            *self._local_authenticators,
-            *self._external_authenticators(self._authentication),
-        )
+        self._bearer.tokens = (*self._local_authenticators, *external)
 
-    def _reload_authorization(self, found: AuthorizationOptions) -> None:
+    async def _reload_authorization(self, found: AuthorizationOptions) -> None:
         """Applies a reloaded authorization configuration. Raises ConfigurationError if it removes any mode
         other than Webhook.
         """

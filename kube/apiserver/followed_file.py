@@ -1,6 +1,6 @@
 """Reloads configuration files that change while the server is running."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -17,6 +17,7 @@ Changes = Callable[[], T | None]
 
 _POLL_SECONDS: Final = 1.0
 """The interval at which a file is polled."""
+_RETRY_SECONDS: Final = 10.0
 
 
 def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
@@ -37,23 +38,27 @@ def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Cha
 
 
 async def reload_on_change(
-    name: str, changes: Changes[T], use: Callable[[T], None], clock: Clock, metrics: Metrics
+    name: str, changes: Changes[T], use: Callable[[T], Awaitable[None]], clock: Clock, metrics: Metrics
 ) -> None:
     """Polls a file and applies each new version. An invalid version is logged and ignored.
 
-    The ``use`` callback applies a new version. It raises ConfigurationError if the change requires a restart.
+    The ``use`` callback applies a new version. It raises ConfigurationError if the change requires a restart,
+    and ConnectionError if it should be retried.
     """
     log, known, reloads = get_logger(__name__), "", ReloadMetrics(metrics, name, clock)
+    pending: T | None = None
     while True:
-        await clock.sleep(_POLL_SECONDS)
-        problem = ""
+        await clock.sleep(_POLL_SECONDS if pending is None else _RETRY_SECONDS)
+        problem, found, pending = "", pending, None
         try:
-            if (found := changes()) is not None:
-                use(found)
+            if (found := changes() or found) is not None:
+                await use(found)
                 log.info("configuration has changed", configuration=name)
                 reloads.record_reload(failed=False)
-        except (ConfigurationError, OSError) as error:
+        except ConfigurationError as error:
             problem = str(error)
+        except OSError as error:
+            problem, pending = str(error), found
         if problem and problem != known:
             log.error("failed to reload configuration", configuration=name, error=problem)
             reloads.record_reload(failed=True)

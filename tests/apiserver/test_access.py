@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from msgspec.structs import replace
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
@@ -12,8 +13,6 @@ from kube.apiserver.authentication.configuration import (
     ALLOW_ANONYMOUS,
     AnonymousAuthConfig,
     AuthenticationConfiguration,
-    Issuer,
-    JWTAuthenticator,
 )
 from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.authentication.options import AuthenticationOptions
@@ -24,7 +23,10 @@ from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
+from tests.apiserver.authentication.test_oidc import BY_CLAIM, client, configuration, provider
 from tests.clock import FakeClock
+
+__all__ = ["client", "provider"]  # fixtures
 
 JANE = Attributes(user=UserInfo(username="jane"), verb="get", resource="pods")
 
@@ -32,7 +34,7 @@ JANE = Attributes(user=UserInfo(username="jane"), verb="get", resource="pods")
 class Followed:
     """An Access whose file has the text that a test writes. ``options`` turns texts into options."""
 
-    def __init__(self, tasks, path, options):
+    def __init__(self, tasks, path, options, client=None):
         self._path, self._clock, self.metrics = path, FakeClock(), Metrics()
         path.write_text("")
 
@@ -52,7 +54,7 @@ class Followed:
                 ),
             ),
             service_account_key=generate_token_signing_key(SeededRandom(1)),
-            client=None,
+            client=lambda: client,
             clock=self._clock,
             metrics=self.metrics,
         )
@@ -63,6 +65,15 @@ class Followed:
         for _ in range(3):
             self._clock.advance(1)
             await asyncio.sleep(0)
+
+    async def wait_for_reload(self, status):
+        async with asyncio.timeout(60):
+            while (
+                f'reloads_total{{apiserver_id_hash="",status="{status}"}}'
+                not in self.metrics.render().decode()
+            ):
+                self._clock.advance(1)
+                await asyncio.sleep(0.01)
 
 
 async def test_a_changed_authorization_counts_and_a_wrong_one_does_not(tasks, tmp_path):
@@ -86,19 +97,32 @@ async def test_a_changed_authorization_counts_and_a_wrong_one_does_not(tasks, tm
         )
 
 
-@pytest.mark.parametrize(("text", "more"), [("issuer", 1), ("anonymous", 0), ("nonsense", 0)])
-async def test_the_issuers_of_a_changed_file_count_unless_it_changes_anonymous_access(
-    tasks, tmp_path, text, more
+@pytest.mark.parametrize(("text", "more"), [("issuer", 1), ("anonymous", 0), ("nonsense", 0), ("typo", 0)])
+async def test_changed_issuers_are_used_if_they_respond_and_anonymous_access_is_unchanged(
+    tasks, tmp_path, provider, client, text, more
 ):
-    issuer = JWTAuthenticator(issuer=Issuer(url="https://issuer.example"))
+    issuer = configuration(provider, BY_CLAIM)
+    untrusted = replace(issuer, issuer=replace(issuer.issuer, certificate_authority=""))
     files = {
         "issuer": AuthenticationConfiguration(jwt=(issuer,)),
         "anonymous": AuthenticationConfiguration(jwt=(issuer,), anonymous=ALLOW_ANONYMOUS),
+        "typo": AuthenticationConfiguration(jwt=(untrusted,)),
     }
-    server = Followed(tasks, tmp_path / "file", files)
+    server = Followed(tasks, tmp_path / "file", files, client)
     before = len(server.access._bearer.tokens)
     await server.write(text)
+    await server.wait_for_reload("success" if more else "failure")
     assert len(server.access._bearer.tokens) == before + more
+
+
+async def test_a_reload_is_retried_until_the_issuer_responds(tasks, tmp_path, provider, client):
+    files = {"issuer": AuthenticationConfiguration(jwt=(configuration(provider, BY_CLAIM),))}
+    keys, provider.pages["/keys"] = provider.pages["/keys"], "not a key set"
+    server = Followed(tasks, tmp_path / "file", files, client)
+    await server.write("issuer")
+    await server.wait_for_reload("failure")
+    provider.pages["/keys"] = keys
+    await server.wait_for_reload("success")
 
 
 async def accepts_anonymous_requests(access):

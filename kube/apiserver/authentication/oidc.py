@@ -102,6 +102,12 @@ class ProviderKeys:
             raise _oidc_error(f"authenticator not initialized: {self._problem}")
         raise _oidc_error("verify token: failed to verify signature: failed to verify id token signature")
 
+    async def require_keys(self) -> None:
+        """Fetches the issuer's keys. Raises ConnectionError."""
+        await self._fetch_keys()
+        if self._problem:
+            raise ConnectionError(f"cannot fetch the keys of {self._issuer}: {self._problem}")
+
     def _has_valid_signature(self, token: jwt.ParsedJwt) -> bool:
         try:
             jwt.verify_signature(token, self._keys)
@@ -136,7 +142,7 @@ class OidcAuthenticator:
         self._algorithms = algorithms
         self._client = client
         self._trust = TlsConfig(ca=issuer.certificate_authority.encode())
-        self._keys = ProviderKeys(issuer.url, issuer.discovery_url, self._fetch_url, clock)
+        self.keys = ProviderKeys(issuer.url, issuer.discovery_url, self._fetch_url, clock)
         self._keys_of_sources: LruCache[str, ProviderKeys] = LruCache(_CACHE_SIZE)
         self._mapper = ClaimMapper(config)
         self._clock = clock
@@ -150,7 +156,7 @@ class OidcAuthenticator:
             parsed, claims = _parse_unverified(token)
             if parsed is None or _get_issuer(claims) != self._issuer.url:
                 return None
-            await self._verify_token(parsed, claims, self._keys)
+            await self._verify_token(parsed, claims, self.keys)
             if self._groups and self._groups not in claims and "_claim_names" in claims:
                 claims = {**claims, **await self._fetch_distributed_groups(claims)}
             self._verified[token] = claims
@@ -207,7 +213,7 @@ class OidcAuthenticator:
 
     def _get_issuer_keys(self, issuer: str) -> ProviderKeys:
         if issuer == self._issuer.url:
-            return self._keys
+            return self.keys
         keys = self._keys_of_sources.get(issuer)
         if keys is None:
             keys = self._keys_of_sources[issuer] = ProviderKeys(issuer, "", self._fetch_url, self._clock)
