@@ -14,6 +14,7 @@ from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.authentication.reviewed_tokens import TokenReviewAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
+from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.paths import METRICS_TYPE
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
 from kube.apiserver.http.tls import create_server_context, reload_renewed_certificate
@@ -26,8 +27,6 @@ from kube.base.process_metrics import add_build_info, add_process_metrics
 from kube.base.tasks import TaskOwner
 from kube.client.reviews import DelegatingAuth, replace_invalid_utf8
 from kube.client.typed import TypedClient
-
-_PUBLIC_PATHS = ("/healthz", "/livez", "/readyz")
 
 
 class ComponentHttpsServer:
@@ -54,6 +53,7 @@ class ComponentHttpsServer:
             CertificateAuthenticator(clock, Metrics()), TokenReviewAuthenticator(self._reviews.authenticate)
         )
         self._server: Server | None = None
+        self.health = HealthChecks()
         add_build_info(metrics)
         add_process_metrics(metrics)
 
@@ -73,8 +73,8 @@ class ComponentHttpsServer:
 
     async def _handle_http_request(self, request: HttpRequest) -> HttpResponse:
         path = replace_invalid_utf8(request.path)
-        if path in _PUBLIC_PATHS:
-            return text_response(200, "ok")
+        if (response := await self.health.serve(path, request.query)) is not None:
+            return response
         try:
             authorization = request.header("Authorization")
             user = await self._users.authenticate(Credentials(request.certificate, authorization, path))

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import aiohttp
 import pytest
 from msgspec.structs import replace
 
@@ -113,11 +114,14 @@ async def test_a_deployment_waits_for_the_component_that_is_missing(api_server: 
             await client.wait_for(Deployment, "web", lambda found: found.status.replicas == 2, timeout=30)
             pods = (await client.list(Pod, namespace="default")).items
             assert [(pod.spec.node_name, pod.status.phase) for pod in pods] == [("", "Pending")] * 2
-            scheduler = kube(tmp_path, "scheduler", *to)
+            scheduler = kube(tmp_path, "scheduler", *to, f"--secure-port={(port := free_port())}")
             said(scheduler, "runs against https://127")
             await client.wait_for(
                 Deployment, "web", lambda found: found.status.ready_replicas == 2, timeout=30
             )
+        url = f"https://127.0.0.1:{port}/readyz?verbose"
+        async with aiohttp.ClientSession() as session, session.get(url, ssl=False) as response:
+            assert "[+]sched-handler-sync ok\n[+]shutdown ok\nreadyz check passed" in await response.text()
     finally:
         codes = [interrupt(process) for process in (manager, node, scheduler) if process is not None]
     assert codes == [0, 0, 0]

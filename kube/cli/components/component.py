@@ -2,9 +2,9 @@
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any, Final
 
@@ -33,6 +33,8 @@ Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[No
 """A function that starts a component. ``Say`` prints a status line. The exit stack takes the component's
 cleanup, and is closed after the actors have stopped.
 """
+ReadinessChecks = Mapping[str, Callable[[ActorSystem], Awaitable[str]]]
+"""The checks of ``/readyz``, by name. Each returns a problem, or ""."""
 RUNNING_MESSAGE: Final = "runs against"
 STANDBY_MESSAGE: Final = "stands by, since another process leads, at"
 
@@ -58,19 +60,32 @@ def add_component_cli_options(function: Callable[..., None]) -> Callable[..., No
     return log_level_option(add_tracing_cli_options(kubeconfig(command)))
 
 
-def run_component(what: str, path: Path | None, log_level: str, start: Start) -> None:
+def run_component(
+    what: str, path: Path | None, log_level: str, start: Start, readiness: ReadinessChecks | None = None
+) -> None:
     """Run a component until the process is asked to stop. Raises CommandError, click.UsageError."""
     logging.configure(level=log_level.upper())
     context = click.get_current_context()
     run(
         _run_component_until_stopped(
-            what, load_connection(path), start, context.obj, context.meta.get(SERVER)
+            what,
+            load_connection(path),
+            start,
+            context.obj,
+            context.meta.get(SERVER),
+            readiness=readiness or {},
         )
     )
 
 
 async def _run_component_until_stopped(
-    what: str, connection: Connection, start: Start, traces: TracingOptions | None, serve: Any
+    what: str,
+    connection: Connection,
+    start: Start,
+    traces: TracingOptions | None,
+    serve: Any,
+    *,
+    readiness: ReadinessChecks,
 ) -> None:
     def print_status(does: str) -> None:
         click.echo(f"The {what} {does} {connection.server}")
@@ -85,7 +100,11 @@ async def _run_component_until_stopped(
         await _check_api_reachable(transport, connection)
         async with ActorSystem(clock=clock, metrics=metrics, causes=own) as system:
             if serve is not None:
-                await serve(system, transport, connection, stack)
+                checks: dict[str, object] = {
+                    name: partial(check, system) for name, check in readiness.items()
+                }
+                checks["shutdown"] = lambda: "process is shutting down" * stopped.is_set()
+                await serve(system, transport, connection, stack, checks)
             await start(system, transport, stack, print_status)
             await run_until_stopped(stopped, system.wait())
 

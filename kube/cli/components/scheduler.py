@@ -5,7 +5,9 @@ from typing import Any, Final
 
 import click
 
-from kube.actors.scheduler.actor import SchedulerActor
+from kube.actors.runtime.errors import ActorError
+from kube.actors.runtime.system import ActorSystem
+from kube.actors.scheduler.actor import SchedulerActor, WaitSynced
 from kube.api.resources import ResourceTable
 from kube.cli.components.component import add_component_cli_options, run_component
 from kube.cli.components.election import with_leader_election
@@ -16,6 +18,7 @@ from kube.cli.flags.serving import make_serving_options_decorator
 from kube.client.interface import Transport
 
 _ELECTION_DURATION_FIELDS: Final = ("lease_duration", "renew_deadline", "retry_period")
+_READINESS_TIMEOUT_SECONDS: Final = 0.5
 
 
 @click.command()
@@ -54,4 +57,17 @@ def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **le
         kubeconfig,
         log_level,
         with_leader_election("scheduler", create_scheduler, **leader_election),
+        {"sched-handler-sync": _check_caches_synced},
     )
+
+
+async def _check_caches_synced(system: ActorSystem) -> str:
+    """A standby has no scheduler, and is ready once it takes part in the election."""
+    problem = "handlers are not fully synchronized"
+    if (running := system.lookup("/scheduler")) is None:
+        return "" if system.lookup("/scheduler-election") else problem
+    try:
+        await running.ask(WaitSynced(), timeout=_READINESS_TIMEOUT_SECONDS)
+    except ActorError:
+        return problem
+    return ""

@@ -1,7 +1,7 @@
 """The flags for the metrics and health server of a standalone component."""
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from functools import partial, wraps
 from pathlib import Path
@@ -11,6 +11,7 @@ import click
 
 from kube.actors.component_api import ComponentHttpsServer
 from kube.actors.runtime.system import ActorSystem
+from kube.apiserver.endpoints.health import Check
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.server import ListenError
@@ -92,6 +93,7 @@ async def _start_metrics_server(
     transport: Transport,
     connection: Connection,
     stack: AsyncExitStack,
+    readiness: Mapping[str, Check],
     *,
     pair: KeyPair | None,
     host: str,
@@ -102,6 +104,8 @@ async def _start_metrics_server(
     without a metrics server. Raises CommandError.
     """
     api = ComponentHttpsServer(TypedClient(transport), system.metrics, system.clock, connection.ca, pair)
+    for name, check in readiness.items():
+        api.health.add(name, check, "readyz")
     try:
         await api.listen(host, usual_port if port is None else port)
     except ListenError as error:
