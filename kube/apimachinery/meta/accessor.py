@@ -7,7 +7,7 @@ tools/cache (keys).
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar, cast
 
 from msgspec import Struct
 from msgspec.structs import force_setattr, replace
@@ -35,6 +35,17 @@ class ApiObject(HasMetadata, Protocol):
     def api_version(self) -> str: ...
 
 
+ObjectT = TypeVar("ObjectT", bound=HasMetadata)
+
+
+class _ReplaceMetadata(Protocol):
+    def __call__(self, obj: ObjectT, /, *, metadata: ObjectMeta) -> ObjectT: ...
+
+
+replace_object: Final = cast("_ReplaceMetadata", replace)
+"""``msgspec.structs.replace`` for an object of any kind. A protocol can't say that its instances are Structs."""
+
+
 def with_field(struct: S, field: str, value: Any) -> S:
     """Returns a copy of a struct with one field changed, twice as fast as ``replace``.
 
@@ -45,13 +56,13 @@ def with_field(struct: S, field: str, value: Any) -> S:
     return copy
 
 
-def with_metadata(obj: Any, field: str, value: Any) -> Any:
+def with_metadata(obj: ObjectT, field: str, value: Any) -> ObjectT:
     """Returns a copy of an object with one metadata field changed. To clear a map, pass ``EMPTY_MAP`` rather
     than ``{}``.
     """
-    metadata = obj.metadata.__copy__()
+    metadata: ObjectMeta = obj.metadata.__copy__()  # type: ignore[attr-defined]  # msgspec's stubs lack it
     force_setattr(metadata, field, value)
-    return replace(obj, metadata=metadata)
+    return replace_object(obj, metadata=metadata)
 
 
 class ConditionLike(Protocol):

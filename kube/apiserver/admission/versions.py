@@ -22,6 +22,7 @@ from kube.apiserver.admission.attributes import (
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
+from kube.apiserver.registry.store import find_store
 from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 from kube.base.on_demand import cached_property
@@ -69,7 +70,8 @@ class VersionConverter:
         if obj is None or (obj.api_version == resource.api_version and obj.kind == resource.kind):
             return obj
         if resource.objects.is_converted_by_webhook:
-            return await self._registry.find_handlers(resource).rest.storage.converted(obj)
+            storage: Any = find_store(self._registry, resource).storage  # a VersionConvertingStorage
+            return await storage.converted(obj)
         return resource.objects.convert_to_handler_version(obj)
 
     async def decode_mutated_object(

@@ -10,7 +10,6 @@ from kube.api.discovery import DiscoveryDocuments
 from kube.api.helpers.api_services import is_api_service_available
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import generic_server_response
-from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
@@ -35,10 +34,10 @@ class ExtensionServerRestHandler:
     async def list(self, ctx: Context, _: ListOptions) -> ListResult:
         return _to_list_result(await self._send_request(ctx, "list"))
 
-    async def delete(self, ctx: Context, _: DeleteOptions) -> tuple[ObjectResult, bool]:
-        return ObjectResult(await self._send_request(ctx, "delete")), True
+    async def delete(self, ctx: Context) -> ObjectResult:
+        return ObjectResult(await self._send_request(ctx, "delete"))
 
-    async def delete_collection(self, ctx: Context, _: DeleteOptions, __: ListOptions) -> ListResult:
+    async def delete_collection(self, ctx: Context) -> ListResult:
         return _to_list_result(await self._send_request(ctx, "deletecollection"))
 
     async def _send_request(self, ctx: Context, verb: Verb) -> Any:

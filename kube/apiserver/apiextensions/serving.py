@@ -5,7 +5,7 @@ reconnect.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, NoReturn, Protocol
+from typing import Any, Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,7 +20,6 @@ from kube.api.apiextensions.served_resources import (
 from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.validation_base.ca_bundle import ca_bundle_error
-from kube.apimachinery.errors import internal_error
 from kube.apiserver.apiextensions.conversion import (
     CustomObjectConverter,
     VersionConvertingStorage,
@@ -59,15 +58,6 @@ class _ServedCrd(Struct, frozen=True):
             crd.spec,
             crd.status.accepted_names,
         )
-
-
-class _AlwaysFailingRestHandler:
-    """A REST handler that fails every request. Used when the conversion webhook's CA bundle is invalid."""
-
-    def _reject_request(self, *_: object, **__: object) -> NoReturn:
-        raise internal_error("error resolving resource")
-
-    get = list = watch = checked = create = begin_update = delete = delete_collection = _reject_request
 
 
 class CrdInstaller:
@@ -137,7 +127,7 @@ class CrdInstaller:
         if not is_condition_true(crd, ESTABLISHED) and ca_bundle_error(get_conversion_webhook_ca_bundle(crd)):
             resources = tuple(replace(resource, is_announced=False) for resource in resources)
             for resource in resources:
-                self._registry.install(ResourceHandlers(resource=resource, rest=_AlwaysFailingRestHandler()))
+                self._registry.install(ResourceHandlers(resource=resource, rest=None))
                 table.add(resource)
             return _ServedCrd(crd, resources, (), Store(CustomResourceStrategy(stored), inner))
         for resource in resources:

@@ -2,11 +2,12 @@
 
 from abc import abstractmethod
 from collections.abc import Awaitable
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from msgspec import Struct
 
 from kube.apimachinery.errors import bad_request, not_found
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.backend import patch
 from kube.apiserver.backend.apply import (
@@ -32,14 +33,14 @@ class ObjectUpdatePlan(Struct, frozen=True, kw_only=True):
     """Whether this write creates a missing object, even for a resource that does not allow create-on-update."""
 
     @abstractmethod
-    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[ApiObject]:
         """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
 class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
-    body: Any
+    body: ApiObject
 
-    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[ApiObject]:
         old = None if stored is None else stored.object
         return self.target.set_defaults_and_managed_fields(
             ctx, old, self.body, has_managers=self.has_managers
@@ -49,7 +50,7 @@ class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
 class _PatchUpdatePlan(ObjectUpdatePlan, frozen=True):
     patcher: "patch.Patcher"
 
-    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> ApiObject:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
         new = await offload(self.patcher.apply, self.target.object_in_served_version(stored), ctx)
@@ -63,7 +64,7 @@ class _ServerSideApplyPlan(ObjectUpdatePlan, frozen=True):
     config: ParsedApplyRequest
     may_create: ClassVar[bool] = True
 
-    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> ApiObject:
         old = None if stored is None else stored.object
         new = await self.target.merge_apply_configuration(
             ctx, old, self.config.tree, has_managers=self.has_managers
@@ -74,14 +75,16 @@ class _ServerSideApplyPlan(ObjectUpdatePlan, frozen=True):
         return _apply_url_namespace_and_check_name(new, ctx)
 
 
-def build_put_update_plan(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
+def build_put_update_plan(target: ServedResourceContext, ctx: Context, body: ApiObject) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PUT request. Raises ApiError (400)."""
     check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
     return _PutUpdatePlan(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
-async def build_patch_update_plan(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
+async def build_patch_update_plan(
+    target: ServedResourceContext, ctx: Context, body: object
+) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
@@ -96,7 +99,7 @@ async def build_patch_update_plan(target: ServedResourceContext, ctx: Context, b
     )
 
 
-def _apply_url_namespace_and_check_name(obj: Any, ctx: Context) -> Any:
+def _apply_url_namespace_and_check_name(obj: ApiObject, ctx: Context) -> ApiObject:
     """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
     the URL.
     """

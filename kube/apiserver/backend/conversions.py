@@ -6,7 +6,7 @@ an exception. The webhook is then called, and the computation is run again.
 """
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -14,6 +14,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Registry
+from kube.apiserver.registry.store import find_store
 from kube.base.offload import offload
 
 T = TypeVar("T")
@@ -73,8 +74,7 @@ class WebhookConversions:
         obj = source.objects.decode(data)
         bare = obj.metadata
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
-        converted = await self._registry.find_handlers(resource).rest.storage.converted(
-            replace(obj, metadata=named)
-        )
+        storage: Any = find_store(self._registry, resource).storage  # a VersionConvertingStorage
+        converted = await storage.converted(replace(obj, metadata=named))
         meta = replace(converted.metadata, name=bare.name, namespace=bare.namespace)
         return resource.objects.to_json_tree(replace(converted, metadata=meta))

@@ -23,7 +23,7 @@ from kube.apimachinery.managedfields.manager import (
 from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.transitions import ManagedFieldsUpdateCache
 from kube.apimachinery.managedfields.updater import ManagedFieldsUpdater, RemovedVersionError
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import ApiObject, with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, time_from_unix_seconds
@@ -123,24 +123,26 @@ class ManagedFieldsTracker:
         template.
         """
 
-    def record_write(self, old: Any, new: Any, manager: str, now: float) -> Any:
+    def record_write(self, old: ApiObject | None, new: ApiObject, manager: str, now: float) -> ApiObject:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
         if self._lists:
             new, given = pop_explicit_empty_lists(new, self._lists)
             if given:
                 return self.record_update(old, new, manager, now, given)
-        elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
+        elif type(new) is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
             # An explicitly empty resourceClaimStatuses list tells the pod strategy to clear the field. No
             # field manager may own it, so hide it while computing managedFields.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
-            return replace(self.record_write(old, cleared, manager, now), status=new.status)
+            return with_managed_fields(
+                new, self.record_write(old, cleared, manager, now).metadata.managed_fields
+            )
         return (
             self.record_create(new, manager, now)
             if old is None
             else self.record_update(old, new, manager, now)
         )
 
-    def record_create(self, new: Any, manager: str, now: float) -> Any:
+    def record_create(self, new: ApiObject, manager: str, now: float) -> ApiObject:
         """Returns ``new`` with a managedFields entry for its creator."""
         meta = new.metadata
         if meta.managed_fields:
@@ -175,8 +177,8 @@ class ManagedFieldsTracker:
             return ()
 
     def record_update(
-        self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()
-    ) -> Any:
+        self, old: ApiObject | None, new: ApiObject, manager: str, now: float, given: Sequence[ListPath] = ()
+    ) -> ApiObject:
         """Returns ``new`` with its managedFields updated for this write. It also handles creates, for which
         ``old`` is None.
 
@@ -368,7 +370,7 @@ def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
     tree[name] = tree[name] or None
 
 
-def revert_invalid_managed_fields(admitted: Any, before: Any, ctx: Context) -> Any:
+def revert_invalid_managed_fields(admitted: ApiObject, before: ApiObject, ctx: Context) -> ApiObject:
     """Returns the object after admission. If a mutating webhook corrupted its managedFields, they are
     restored from ``before``.
     """

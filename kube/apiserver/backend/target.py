@@ -2,20 +2,30 @@
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from msgspec.structs import replace
 
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource, Subresource
-from kube.apimachinery.errors import ApiError, generic_server_response, method_not_allowed
+from kube.apimachinery.errors import ApiError, generic_server_response, internal_error, method_not_allowed
 from kube.apimachinery.json.text import JsonTree
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import with_managed_fields
-from kube.apiserver.registry.rest import HANDLER_METHOD_BY_VERB, Registry, Result, StatusResult
+from kube.apiserver.registry.rest import (
+    HANDLER_METHOD_BY_VERB,
+    Getter,
+    Lister,
+    Registry,
+    RestHandler,
+    Result,
+    StatusResult,
+    Watcher,
+)
 from kube.apiserver.registry.selection import SelectorCompiler
 from kube.apiserver.storage.interface import (
     ListOptions,
@@ -40,6 +50,9 @@ _TOO_LARGE_WARNING: Final = (
 )
 
 
+class _Reader(Getter, Lister, Watcher, Protocol): ...
+
+
 class ServedResourceContext:
     """Everything needed to serve one resource or subresource: its REST handler, field manager and version
     conversion.
@@ -51,13 +64,15 @@ class ServedResourceContext:
     def __init__(
         self, registry: Registry, resource: Resource, subresource: str, features: EnabledFeatureGates
     ) -> None:
-        """Raises ApiError (404)."""
+        """Raises ApiError (404, 500)."""
         try:
             found = registry.find_handlers(resource)
         except LookupError:
             raise generic_server_response(404, "") from None
+        if found.rest is None:
+            raise internal_error("error resolving resource")
         self.resource = resource
-        self.rest: Any = found.rest
+        self.rest: RestHandler = found.rest
         self.body: Resource | Subresource = resource
         self.verbs = frozenset(resource.verbs)
         self._registry = registry
@@ -74,6 +89,8 @@ class ServedResourceContext:
             if api_resource.kind != resource.kind:
                 self.body = api_resource
                 self.is_stored_version = True
+        self.reader = cast("_Reader", self.rest)
+        """The same handler. It has the methods of the verbs that ``require_supported_verb`` accepts."""
         self.objects = self.body.objects
         self._served = {
             verb for verb in self.verbs if hasattr(self.rest, HANDLER_METHOD_BY_VERB.get(verb, verb))
@@ -130,8 +147,8 @@ class ServedResourceContext:
         )
 
     def set_defaults_and_managed_fields(
-        self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True
-    ) -> Awaitable[Any]:
+        self, ctx: Context, old: ApiObject | None, new: ApiObject, *, has_managers: bool = True
+    ) -> Awaitable[ApiObject]:
         """Applies defaults to ``new``, updates its managedFields, and returns it in the storage version.
         ``old`` is the object being replaced, or None.
         """
@@ -141,23 +158,23 @@ class ServedResourceContext:
         return self._convert_and_set_managed_fields(ctx, fields, old, new)
 
     async def _convert_and_set_managed_fields(
-        self, ctx: Context, fields: ManagedFieldsTracker | None, old: Any, new: Any
-    ) -> Any:
+        self, ctx: Context, fields: ManagedFieldsTracker | None, old: ApiObject | None, new: ApiObject
+    ) -> ApiObject:
         if self.objects.has_defaults or not self.is_stored_version:
             new = await offload(self._default_and_convert, new, self.objects.default)
         if fields is None:
             return with_managed_fields(new, ())
         return await self._track_fields_across_versions(ctx, fields, old, new)
 
-    def _default_and_convert(self, obj: Any, default: Callable[[Any], Any]) -> Any:
+    def _default_and_convert(self, obj: ApiObject, default: Callable[[ApiObject], ApiObject]) -> ApiObject:
         obj = default(obj)
         if self._features is not LATEST and not self.resource.is_custom:
             obj = gated_defaults.apply_gated_defaults(obj, self._features)
         return obj if self.is_stored_version else self._stored.objects.convert_to_handler_version(obj)
 
     def _track_managed_fields_same_version(
-        self, ctx: Context, fields: ManagedFieldsTracker, old: Any, new: Any
-    ) -> Any:
+        self, ctx: Context, fields: ManagedFieldsTracker, old: ApiObject | None, new: ApiObject
+    ) -> ApiObject:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
             # Defaulting may have set fields whose feature gate is disabled. Remove them.
@@ -167,8 +184,8 @@ class ServedResourceContext:
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
 
     async def _track_fields_across_versions(
-        self, ctx: Context, fields: ManagedFieldsTracker, old: Any, new: Any
-    ) -> Any:
+        self, ctx: Context, fields: ManagedFieldsTracker, old: ApiObject | None, new: ApiObject
+    ) -> ApiObject:
         if self.objects.is_converted_by_webhook:
             try:
                 return await self._conversions.run_retrying_after_conversions(
@@ -184,8 +201,8 @@ class ServedResourceContext:
         return with_managed_fields(new, served.metadata.managed_fields)
 
     async def merge_apply_configuration(
-        self, ctx: Context, old: Any, config: JsonTree, *, has_managers: bool
-    ) -> Any:
+        self, ctx: Context, old: ApiObject | None, config: JsonTree, *, has_managers: bool
+    ) -> ApiObject:
         """Returns the result of applying ``config`` to ``old``. Both objects are in the storage version.
         Raises ApiError.
         """
@@ -209,7 +226,7 @@ class ServedResourceContext:
             new = with_managed_fields(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")
             )
-        if new is before:
+        if old is not None and new is before:
             return old
         return await offload(self._default_and_convert, new, self.objects.apply_defaults_after_merge)
 

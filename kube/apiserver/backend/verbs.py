@@ -13,7 +13,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import ApiObject, with_metadata
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.admission.chain import AdmissionChain
@@ -27,7 +27,8 @@ from kube.apiserver.backend.watch import ConvertingWatch
 from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context, RequestTelemetry
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
-from kube.apiserver.registry.rest import Registry, Result
+from kube.apiserver.registry.rest import Connecter, Registry, Result
+from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import EventSink, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cache import memoize
@@ -52,7 +53,7 @@ _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
 
 
 @memoize(8, keep=True)
-def _get_prepared_default_objects(_: EnabledFeatureGates) -> dict[tuple[bytes, str], Any]:
+def _get_prepared_default_objects(_: EnabledFeatureGates) -> dict[tuple[bytes, str], ApiObject]:
     """Returns the default objects with their defaults and managed fields, which are the same in every cluster."""
     return {}
 
@@ -129,10 +130,10 @@ class VerbDispatcher:
                 case "deletecollection":
                     result = await writes.delete_collection(target, ctx)
                 case "get":
-                    result = await target.rest.get(ctx)
+                    result = await target.reader.get(ctx)
                 case _:
                     options = await target.build_list_options(ctx)
-                    result = await target.rest.list(ctx, options)
+                    result = await target.reader.list(ctx, options)
                     # Upstream's lists of custom resources have no shardInfo.
                     if options.selection.shard and not request.resource.is_custom:
                         result = replace(result, shard=options.selection.shard)
@@ -149,7 +150,7 @@ class VerbDispatcher:
             if warnings and self._features is not LATEST:
                 warnings[:] = wording.adapt_warnings_to_version(warnings, self._features)
 
-    async def store_bootstrap_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
+    async def store_bootstrap_object(self, obj: ApiObject, user: UserInfo, field_manager: str) -> None:
         """Stores one of the default objects that the server creates at startup. Raises ApiError (409).
 
         Admission and validation are skipped to speed up the start, since there are about 200 default objects.
@@ -160,6 +161,7 @@ class VerbDispatcher:
         request = Request(verb="create", resource=resource)
         ctx = self._build_context(request, user, [], field_manager, None)
         target = self._get_served_resource_context(resource, "")
+        assert isinstance(target.rest, Store)
         try:
             is_constant = resource.group in _GROUPS_OF_CONSTANT_DEFAULTS
             known = _get_prepared_default_objects(self._features) if is_constant else {}
@@ -196,7 +198,7 @@ class VerbDispatcher:
         )
         watch = ConvertingWatch(sink, None if target.is_stored_version else target.event_in_served_version)
         try:
-            handle = await target.rest.watch(ctx, options, watch)
+            handle = await target.reader.watch(ctx, options, watch)
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
         if self._tasks.closed:
@@ -213,7 +215,7 @@ class VerbDispatcher:
         ctx = self._build_context(request, user, [] if warnings is None else warnings, "", observation)
         await authorize(self._authorizer, ctx, request.verb)
         target = self._get_served_resource_context(request.resource, request.subresource)
-        if request.verb not in target.verbs or not hasattr(target.rest, "connect"):
+        if request.verb not in target.verbs or not isinstance(target.rest, Connecter):
             raise method_not_allowed()
         options, resource = request.body, request.resource.subresource(request.subresource)
         if resource is not None and resource.is_connect_subresource:
@@ -277,14 +279,14 @@ def _check_verb_and_scope(target: ServedResourceContext, ctx: Context) -> None:
         raise method_not_allowed()
 
 
-def _check_body_type_and_set_namespace(target: ServedResourceContext, ctx: Context, body: Any) -> Any:
+def _check_body_type_and_set_namespace(target: ServedResourceContext, ctx: Context, body: Any) -> ApiObject:
     """Checks the body's type and sets its namespace from the request. Raises ApiError (400)."""
     if not target.objects.is_instance(body):
         wanted, given = target.body.kind, type(body).__name__
         raise bad_request(f"the object provided is unrecognized (must be of type {wanted}): {given}")
-    metadata = body.metadata
-    if metadata.namespace != ctx.namespace:
-        body = with_namespace(body, ctx.namespace)
-    if len(metadata.owner_references) > 1:
-        body = without_duplicate_owners(body, ctx.warnings, after_admission=False)
-    return body
+    obj: ApiObject = body
+    if obj.metadata.namespace != ctx.namespace:
+        obj = with_namespace(obj, ctx.namespace)
+    if len(obj.metadata.owner_references) > 1:
+        obj = without_duplicate_owners(obj, ctx.warnings, after_admission=False)
+    return obj

@@ -5,12 +5,14 @@ Each step is a direct call into admission, the registry or storage. Potentially 
 pkg/registry/generic/registry.
 """
 
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.types.autoscaling_v1 import Scale
 from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, forbidden, invalid, is_already_exists, is_not_found
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
@@ -23,7 +25,13 @@ from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.errors import storage_error_to_api_error
 from kube.apiserver.registry.metadata import with_managed_fields, without_duplicate_owners
-from kube.apiserver.registry.rest import CreateOnlyRestHandler, Deleted, ObjectResult, Result
+from kube.apiserver.registry.rest import (
+    CreateOnlyRestHandler,
+    Deleted,
+    ForwardingDeleter,
+    ObjectResult,
+    Result,
+)
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
@@ -42,12 +50,13 @@ class WriteHandler:
         self._authorizer = authorizer
         self._admission = admission
 
-    async def create(self, target: ServedResourceContext, ctx: Context, body: Any) -> Result:
+    async def create(self, target: ServedResourceContext, ctx: Context, body: ApiObject) -> Result:
         new = await target.set_defaults_and_managed_fields(ctx, None, body)
         new = await self._run_mutating_admission(ctx, new, None)
         store = target.rest
         if not isinstance(store, Store):
-            return await self._create_without_storing(target.rest, ctx, new)
+            assert isinstance(store, CreateOnlyRestHandler)
+            return await self._create_without_storing(store, ctx, new)
         await store.strategy.check_permissions(ctx, new, None)
         names_left = MAX_NAME_ATTEMPTS if new.metadata.generate_name and not new.metadata.name else 1
         undo: Undo = []
@@ -74,16 +83,15 @@ class WriteHandler:
         self, target: ServedResourceContext, ctx: Context, change: ObjectUpdatePlan
     ) -> ObjectResult:
         """Executes an update, patch or apply. All steps are retried after a conflicting write."""
-        update: OptimisticKeyUpdate = target.rest.begin_update(
-            ctx, change.preconditions, may_create=change.may_create
-        )
-        attempt = (
-            self._try_update_scale if isinstance(target.rest, ScaleRest) else self._attempt_optimistic_update
-        )
+        rest = target.rest
+        assert isinstance(rest, Store | ScaleRest)
+        update = rest.begin_update(ctx, change.preconditions, may_create=change.may_create)
         undo: Undo = []
         while True:
             try:
-                return await attempt(target.rest, ctx, change, update, undo)
+                if isinstance(rest, Store):
+                    return await self._attempt_optimistic_update(rest, ctx, change, update, undo)
+                return await self._try_update_scale(rest, ctx, change, update, undo)
             except RequestTooLargeError:
                 if not change.has_managers:
                     raise
@@ -125,12 +133,15 @@ class WriteHandler:
         old, old_scale = stored.object, rest.build_scale_storage_entry(ctx, stored)
         scale = await change.compute_new_object(old_scale, ctx)
         scale = await self._run_mutating_admission(ctx, scale, old_scale.object)
+        assert isinstance(scale, Scale)
         new = await _prepare_for_update(rest.store, ctx, rest.apply_scale(ctx, old, scale), old, undo)
         await self._run_validating_admission(ctx, rest.get_scale(ctx, new), rest.get_scale(ctx, old), undo)
         result = await rest.store.finish_update(ctx, update, new, old, undo)
         return ObjectResult(rest.get_scale(ctx, result.object), unchanged=result.unchanged)
 
-    async def _create_without_storing(self, action: CreateOnlyRestHandler, ctx: Context, body: Any) -> Result:
+    async def _create_without_storing(
+        self, action: CreateOnlyRestHandler, ctx: Context, body: ApiObject
+    ) -> Result:
         """Finishes a create request whose body is not stored, such as a Binding or a review."""
         body = await action.validate_body(ctx, body)
         if action.requests_dry_run(body):
@@ -142,8 +153,9 @@ class WriteHandler:
         options = _effective_delete_options(ctx)
         if isinstance(target.rest, Store):
             result, is_gone = await self._delete_object(target.rest, ctx, options, admitted_as=ctx)
-        else:  # an extension server runs its own admission
-            result, is_gone = await target.rest.delete(ctx, options)
+        else:
+            assert isinstance(target.rest, ForwardingDeleter)
+            result, is_gone = await target.rest.delete(ctx), True
         return result if is_gone or options.orphan_dependents is not False else replace(result, accepted=True)
 
     async def delete_collection(self, target: ServedResourceContext, ctx: Context) -> Result:
@@ -155,8 +167,8 @@ class WriteHandler:
             raise invalid("DeleteOptions.meta.k8s.io", "", [fault])
         list_options = await target.build_list_options(ctx)
         if not isinstance(store, Store):
-            forwarded: Result = await store.delete_collection(ctx, options, list_options)
-            return forwarded
+            assert isinstance(store, ForwardingDeleter)
+            return await store.delete_collection(ctx)
         listed = await store.list_for_deletion(ctx, options, list_options)
         for entry in listed.entries:
             meta = entry.object.metadata
@@ -192,10 +204,10 @@ class WriteHandler:
             why = f'not permitted to do "{asked.verb}", reason: {verdict.reason}'
             raise forbidden(ctx.resource.group_resource, ctx.name, why)
 
-    async def _run_mutating_admission(self, ctx: Context, new: Any, old: Any) -> Any:
+    async def _run_mutating_admission(self, ctx: Context, new: ApiObject, old: ApiObject | None) -> ApiObject:
         """Run mutating admission and return the resulting object. Pass ``old=None`` when the object is created."""
         asked = new_admission_context(ctx, "CREATE" if old is None else "UPDATE", new, old, [])
-        admitted = await self._admission.admit(asked)
+        admitted: ApiObject = await self._admission.admit(asked)
         if len(admitted.metadata.owner_references) > 1:
             admitted = without_duplicate_owners(admitted, ctx.warnings, after_admission=True)
         return (
@@ -204,20 +216,24 @@ class WriteHandler:
             else revert_invalid_managed_fields(admitted, new, ctx)
         )
 
-    async def _run_validating_admission(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
+    async def _run_validating_admission(
+        self, ctx: Context, new: ApiObject, old: ApiObject | None, undo: Undo
+    ) -> None:
         """Runs validating admission, which also charges resource quotas."""
         asked = new_admission_context(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
         await self._admission.validate(asked)
 
 
-async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
+async def _prepare_for_create(store: Store, ctx: Context, new: ApiObject, undo: Undo) -> ApiObject:
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_generated_metadata(ctx, new)
     new = await store.strategy.begin_create_or_update(ctx, new, None, undo)
     return await offload(store.prepare_and_validate_create, ctx, new)
 
 
-async def _prepare_for_update(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+async def _prepare_for_update(
+    store: Store, ctx: Context, new: ApiObject, old: ApiObject, undo: Undo
+) -> ApiObject:
     """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
     new = store.check_or_fill_resource_version(ctx, new, old)
     new = await store.strategy.begin_create_or_update(ctx, new, old, undo)

@@ -3,13 +3,13 @@
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers (rest.go) and pkg/registry/rest (update.go).
 """
 
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.managedfields.manager import Entries
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import HasMetadata, ObjectT, replace_object, with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 
 NAMESPACE_MISMATCH: Final = (
@@ -21,7 +21,7 @@ _DUPLICATE_OWNERS: Final = (
 )
 
 
-def with_namespace(obj: Any, namespace: str) -> Any:
+def with_namespace(obj: ObjectT, namespace: str) -> ObjectT:
     """Returns ``obj`` with the request's namespace ("" for cluster-scoped kinds). Raises ApiError (400) on a
     mismatch.
     """
@@ -30,10 +30,10 @@ def with_namespace(obj: Any, namespace: str) -> Any:
         return obj
     if held and namespace:
         raise bad_request(NAMESPACE_MISMATCH)
-    return replace(obj, metadata=replace(obj.metadata, namespace=namespace))
+    return replace_object(obj, metadata=replace(obj.metadata, namespace=namespace))
 
 
-def check_name_matches_url(obj: Any, name: str) -> None:
+def check_name_matches_url(obj: HasMetadata, name: str) -> None:
     """Raises ApiError (400) if the object's name does not match the name in the URL."""
     held = obj.metadata.name
     if held == name:
@@ -50,7 +50,7 @@ def is_valid_revision(version: str) -> bool:
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
 
-def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: bool) -> Any:
+def without_duplicate_owners(obj: ObjectT, warnings: list[str], *, after_admission: bool) -> ObjectT:
     """Returns ``obj`` without duplicate owner references, adding a warning if there were any."""
     owners: tuple[OwnerReference, ...] = obj.metadata.owner_references
     if len(owners) < 2 or len(distinct := dict.fromkeys(owners)) == len(owners):
@@ -65,10 +65,10 @@ def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: 
     warning = _DUPLICATE_OWNERS.format(when, ", ".join(duplicates))
     if warning not in warnings:
         warnings.append(warning)
-    return replace(obj, metadata=replace(obj.metadata, owner_references=tuple(distinct)))
+    return replace_object(obj, metadata=replace(obj.metadata, owner_references=tuple(distinct)))
 
 
-def preserve_immutable_metadata(obj: Any, before: ObjectMeta, namespace: str) -> Any:
+def preserve_immutable_metadata(obj: ObjectT, before: ObjectMeta, namespace: str) -> ObjectT:
     """Copies the fields that an update cannot change from ``before`` to ``obj``: the timestamps, the
     generation, and the UID if it is missing. Also sets the request's namespace. Raises ApiError (400).
     """
@@ -96,25 +96,25 @@ def preserve_immutable_metadata(obj: Any, before: ObjectMeta, namespace: str) ->
         deletion_grace_period_seconds=before.deletion_grace_period_seconds if grace is None else grace,
         self_link="",
     )
-    return replace(obj, metadata=kept)
+    return replace_object(obj, metadata=kept)
 
 
-def ignore_timestamp_only_changes(obj: Any, old: Any) -> Any:
+def ignore_timestamp_only_changes(obj: ObjectT, old: ObjectT) -> ObjectT:
     """Restores the old managedFields if only their timestamps changed, so that the update becomes a no-op."""
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
         return obj
     # Fast path: a field outside of metadata changed, so the update is not a no-op.
-    if replace(old, metadata=obj.metadata) != obj:
+    if replace_object(old, metadata=obj.metadata) != obj:
         return obj
-    kept = replace(obj, metadata=replace(obj.metadata, managed_fields=held))
+    kept = replace_object(obj, metadata=replace(obj.metadata, managed_fields=held))
     if kept != old:
         return obj
     same = all(replace(new, time=entry.time) == entry for new, entry in zip(given, held, strict=True))
     return kept if same else obj
 
 
-def with_managed_fields(obj: Any, entries: Entries) -> Any:
+def with_managed_fields(obj: ObjectT, entries: Entries) -> ObjectT:
     if obj.metadata.managed_fields == entries:
         return obj
     return with_metadata(obj, "managed_fields", entries)

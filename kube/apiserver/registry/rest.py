@@ -2,11 +2,7 @@
 (k8s.io/apiserver/pkg/registry/rest).
 
 A :class:`ResourceHandlers` record holds the REST handlers of a resource and its subresources. A handler has a
-method for each verb that it serves, and each may raise ApiError:
-
-- ``get(ctx)`` returns an ObjectResult.
-- ``list(ctx, options)`` returns a ListResult, ``watch(ctx, options, sink)`` a StorageWatch.
-- ``connect(ctx, options, path)`` returns a stream (exec, attach, port-forward, proxy, log) for the HTTP side to run.
+method for each verb that it serves, and each may raise ApiError. The protocols have upstream's names.
 
 For writes, ``backend.writes`` calls several handler methods in sequence. The handler is usually a
 ``store.Store``. It is a ``subresources.ScaleRest`` for scale, and a :class:`CreateOnlyRestHandler` for kinds
@@ -14,7 +10,8 @@ that are never stored.
 """
 
 from abc import abstractmethod
-from typing import Any, Final
+from collections.abc import Mapping
+from typing import Any, Final, Protocol, runtime_checkable
 
 import msgspec
 
@@ -22,7 +19,14 @@ from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
-from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
+from kube.apiserver.storage.interface import (
+    EventSink,
+    ListOptions,
+    ListResult,
+    StorageWatch,
+    StoredObjectVersion,
+    WatchOptions,
+)
 from kube.apiserver.storage.nil_lists import empty_lists_to_null
 
 HANDLER_METHOD_BY_VERB: Final = {
@@ -76,6 +80,24 @@ finalizers.
 """
 
 
+class Getter(Protocol):
+    async def get(self, ctx: Context, /) -> ObjectResult: ...
+
+
+class Lister(Protocol):
+    async def list(self, ctx: Context, options: ListOptions, /) -> ListResult: ...
+
+
+class Watcher(Protocol):
+    async def watch(self, ctx: Context, options: WatchOptions, sink: EventSink, /) -> StorageWatch: ...
+
+
+@runtime_checkable
+class Connecter(Protocol):
+    async def connect(self, ctx: Context, options: Any, path: str, /) -> Any:
+        """Returns a stream (exec, attach, port-forward, proxy, log) for the HTTP side to run."""
+
+
 class CreateOnlyRestHandler:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
@@ -91,15 +113,28 @@ class CreateOnlyRestHandler:
         """Performs the action after admission has allowed it. Raises ApiError."""
 
 
+@runtime_checkable
+class ForwardingDeleter(Protocol):
+    """Sends deletions to an extension server, which runs its own admission."""
+
+    async def delete(self, ctx: Context, /) -> ObjectResult: ...
+
+    async def delete_collection(self, ctx: Context, /) -> ListResult: ...
+
+
+RestHandler = Getter | Lister | Connecter | CreateOnlyRestHandler
+
+
 class ResourceHandlers(msgspec.Struct, frozen=True, kw_only=True):
     """A resource, in its storage version, together with its REST handlers.
 
-    ``subresources`` maps names (``status``, ``scale``, ``binding``) to their REST handlers.
+    ``subresources`` maps names (``status``, ``scale``, ``binding``) to their REST handlers. ``rest`` is None
+    for a custom resource whose conversion webhook has an invalid CA bundle, so that every request fails.
     """
 
     resource: Resource
-    rest: Any
-    subresources: dict[str, Any] = msgspec.field(default_factory=dict)
+    rest: RestHandler | None
+    subresources: Mapping[str, RestHandler] = msgspec.field(default_factory=dict)
 
 
 class Registry:

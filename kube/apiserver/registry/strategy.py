@@ -20,6 +20,7 @@ from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apimachinery.field import FieldError
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.names import check_path_segment_name, generate_name
 from kube.apimachinery.time import time_from_unix_seconds, to_seconds
@@ -126,9 +127,9 @@ class Strategy:
         found = get_warning_checks_for_kind(obj.__class__).create
         return found(obj) if found is not None else ()
 
-    def canonicalize(self, obj: Any) -> Any:
+    def canonicalize(self, obj: Any) -> ApiObject:
         """Returns the canonical form of a validated object, which is what gets stored."""
-        return obj
+        return obj  # type: ignore[no-any-return]  # each strategy narrows the argument to its kind
 
     # -- update
 
@@ -274,7 +275,7 @@ class StatusStrategy(Strategy):
         found = get_warning_checks_for_kind(new.__class__).status if self.subresource == "status" else None
         return found(new, old) if found is not None else ()
 
-    def canonicalize(self, obj: Any) -> Any:
+    def canonicalize(self, obj: Any) -> ApiObject:
         return self.parent.canonicalize(obj)
 
     def must_keep_even_without_finalizers(self, obj: Any) -> bool:

@@ -8,12 +8,12 @@ is current.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
 from kube.apimachinery.errors import ApiError, bad_request, expired, resource_version_too_large_error
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import ApiObject, with_metadata
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.serializer import DecodeError
 from kube.apiserver.storage import continue_token
@@ -115,7 +115,7 @@ class Etcd3Storage:
         return self.decode_entry(found[0])
 
     async def create(
-        self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False
+        self, key: bytes, obj: ApiObject, *, ttl: int = 0, dry_run: bool = False
     ) -> StoredObjectVersion:
         if dry_run:
             if await self.read(key) is not None:
@@ -123,18 +123,16 @@ class Etcd3Storage:
             return StoredObjectVersion(key, 0, obj)
         if obj.metadata.resource_version:
             raise ApiError(500, "", "resourceVersion should not be set on objects to be created")
-        written = await self.compare_and_swap(key, obj, None, ttl)
-        if not isinstance(written, StoredObjectVersion):
-            raise KeyExistsError(key)
-        return written
+        try:
+            return await self.compare_and_swap(key, obj, None, ttl)
+        except WriteConflictError:
+            raise KeyExistsError(key) from None
 
     async def compare_and_swap(
-        self, key: bytes, obj: Any, current: StoredObjectVersion | None, ttl: int
-    ) -> StoredObjectVersion | KeyValue | None:
-        """Writes ``obj`` if the key still has the revision of ``current``. An unchanged value is not written.
-
-        On success, returns the stored entry. After a conflict, returns the key's current KeyValue, or None if
-        the key was deleted.
+        self, key: bytes, obj: ApiObject, current: StoredObjectVersion | None, ttl: int
+    ) -> StoredObjectVersion:
+        """Writes ``obj`` if the key still has the revision of ``current``, and raises WriteConflictError
+        otherwise. An unchanged value is not written.
         """
         # Copy the object, because its resourceVersion is set in place once the write commits.
         obj = with_metadata(obj, "resource_version", "")
@@ -151,7 +149,7 @@ class Etcd3Storage:
             await reject_if_near_store_size_limit(self._kv, entry, stored, current)
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
-            return result.kv
+            raise WriteConflictError(key)
         # The watch cache gets the same `entry` through `note=`, and may have set the revision first.
         if not entry.revision:
             entry.set_revision(result.revision)
@@ -315,9 +313,7 @@ class Etcd3Storage:
 
 
 class _Etcd3GuaranteedUpdate(Struct):
-    """An ``OptimisticKeyUpdate`` on etcd. After a conflict, etcd returns the key's new value, so a retry
-    needs no read.
-    """
+    """An ``OptimisticKeyUpdate`` on etcd."""
 
     storage: Etcd3Storage
     key: bytes
@@ -335,14 +331,14 @@ class _Etcd3GuaranteedUpdate(Struct):
         check_preconditions(self.key, self.preconditions, self.current)
         return self.current
 
-    async def write(self, obj: Any) -> StoredObjectVersion:
+    async def write(self, obj: ApiObject) -> StoredObjectVersion:
         if self.dry_run:
             return StoredObjectVersion(self.key, 0 if self.current is None else self.current.revision, obj)
-        written = await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
-        if not isinstance(written, StoredObjectVersion):
-            self.current = None if written is None else self.storage.decode_entry(written)
-            raise WriteConflictError(self.key)
-        return written
+        try:
+            return await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
+        except WriteConflictError:
+            self.current = None
+            raise
 
     async def delete(self) -> StoredObjectVersion | None:
         assert self.current is not None

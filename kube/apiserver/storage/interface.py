@@ -14,7 +14,7 @@ from msgspec.structs import force_setattr
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.text import to_single_line
-from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.meta.accessor import ApiObject, with_metadata
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
@@ -253,7 +253,7 @@ class OptimisticKeyUpdate(Protocol):
         """Returns the state to base the update on. Raises KeyNotFoundError or PreconditionError."""
         ...
 
-    async def write(self, obj: Any) -> StoredObjectVersion:
+    async def write(self, obj: ApiObject) -> StoredObjectVersion:
         """Stores ``obj`` in place of the object that ``read`` returned, unless they are equal. Raises
         WriteConflictError.
         """
@@ -348,7 +348,7 @@ class Storage(Protocol):
         ...
 
     async def create(
-        self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False
+        self, key: bytes, obj: ApiObject, *, ttl: int = 0, dry_run: bool = False
     ) -> StoredObjectVersion:
         """Store a new object for ``ttl`` seconds, or forever if that is 0. Raises KeyExistsError.
 

@@ -11,6 +11,7 @@ from kube.apimachinery.labels import from_label_selector
 from kube.apimachinery.serializer import encode
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.registry.rest import Registry
+from kube.apiserver.registry.store import find_store
 
 
 class ConfigurationError(Exception):
@@ -50,7 +51,7 @@ class ParamResolver:
             raise ConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
             )
-        objects = CachedObjectReader(self._registry.find_handlers(resource).rest)
+        objects = CachedObjectReader(find_store(self._registry, resource))
         if ref.name:
             named = await objects.get(where, ref.name)
             found = [] if named is None else [named]
