@@ -12,7 +12,6 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.further_permissions import CHECKED_GROUPS, extra_rbac_rules_for_write, rbac_rules_for_path
-from kube.apiserver.http.deadlines import RequestDeadline
 from kube.apiserver.http.messages import (
     ConnectionDroppedError,
     HandlerResponse,
@@ -141,14 +140,10 @@ class ApiRequestInterceptor:
         """The fault injector, or None while no faults are configured."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
-        self.deadline: RequestDeadline | None = None
-        """The timeout of HTTP writes, exposed so that ``kube shake`` can suspend it. None before the first
-        request.
-        """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """An HTTP filter that logs the requests that never reach the API backend."""
-        observation, self.deadline = exchange.observation, exchange.deadline
+        observation = exchange.observation
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
         try:
             response = await inner(exchange)
@@ -205,30 +200,16 @@ class InterceptedBackend:
     async def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
     ) -> Result:
-        call, interceptor = self._build_intercepted_call(request, user, more), self._interceptor
-        if interceptor.faults is not None:
-            send = partial(self._call_backend, call, request, user, warnings, manager, **more)
-            return await self._run_with_faults(call, send, None)
-        # Fast path: the same steps as `_run_with_faults`, inlined for the usual case of no active faults.
-        status = 0
-        try:
+        call = self._build_intercepted_call(request, user, more)
+
+        async def send() -> Result:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)
-            call.result, status = result, success_status_code(result)
+            call.result = result
             if request.resource.group in CHECKED_GROUPS:
                 self._record_extra_rbac_rules(call)
-        except ApiError as error:
-            status = error.code
-            raise
-        finally:
-            interceptor.log(call.to_log_entry(status), is_outside=call.agent is not None)
-        return result
+            return result
 
-    async def _call_backend(self, call: InterceptedCall, *arguments: Any, **more: Any) -> Result:
-        result: Result = await self._backend.call(*arguments, **more)
-        call.result = result
-        if call.request.resource.group in CHECKED_GROUPS:
-            self._record_extra_rbac_rules(call)
-        return result
+        return await self._run_with_faults(call, send, None)
 
     def _record_extra_rbac_rules(self, call: InterceptedCall) -> None:
         request, result = call.request, call.result

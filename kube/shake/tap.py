@@ -5,7 +5,7 @@ that run's fault. It uses the same hook as the fault injection in ``kube.testing
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from functools import partial
 from math import inf
 from typing import Any, Final, TypeVar, cast
@@ -18,6 +18,7 @@ from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import ApiError, NotFoundError, timeout_error
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import success_status_code
+from kube.apiserver.http.deadlines import suspend_write_timeout
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import InterceptedCall, InterceptedWatch
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
@@ -221,9 +222,7 @@ class RequestInterceptor:
         if self._needs_checkpoint:
             self._needs_checkpoint, self.gate = False, asyncio.Event()
         if self.gate is not None:
-            deadline = self._cluster.loopback.interceptor.deadline
-            # the cluster may take minutes to become idle
-            with deadline.suspended() if deadline else nullcontext():
+            with suspend_write_timeout():  # the cluster may take minutes to become idle
                 await self.gate.wait()
 
     def release_test_from_checkpoint(self) -> None:

@@ -217,7 +217,6 @@ async def test_timers_go_on_after_a_cancelled_jump_and_a_stop_ends_one() -> None
 
 async def test_a_jump_over_http_has_no_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kube.apiserver.endpoints.filters.REQUEST_TIMEOUT", 0)
-    monkeypatch.setattr("kube.apiserver.http.deadlines.SWEEP_SECONDS", 0)
     async with (
         Cluster(**BARE, listen=LISTEN, test_bench=True) as cluster,
         aclosing(HTTPTransport(cluster.kubeconfig().connection())) as transport,

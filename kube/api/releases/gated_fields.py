@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterator
 from functools import cache
 from importlib import import_module
+from operator import attrgetter
 from typing import Any, Final
 
 from msgspec import Struct
@@ -33,6 +34,7 @@ class _FieldNode(Struct, frozen=True):
 
     name: str
     attribute: str
+    read: Callable[[Any], Any]
     default: Any
     container: str
     """The container type of the field: ``[]`` for a list, ``map`` for a map, or "" for a single struct."""
@@ -67,30 +69,26 @@ def _build_field_tree(
                 cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
                 attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
                 container = "".join(kind.wrappers).replace("*", "")
-                found.append(_FieldNode(full, attribute, getattr(cls(), attribute), container, inner))
+                found.append(
+                    _FieldNode(
+                        full, attribute, attrgetter(attribute), getattr(cls(), attribute), container, inner
+                    )
+                )
         known[key] = tuple(found)
     return known[key]
 
 
-def _generate_gated_field_check_code(steps: tuple[_FieldNode, ...], depth: int) -> Iterator[str]:
-    indent, value = " " * (depth + 1), f"v{depth + 1}"
+def _has_set_field(obj: Any, steps: tuple[_FieldNode, ...]) -> bool:
     for step in steps:
-        read = f"v{depth}.{step.attribute}"
-        if not step.inner:
-            is_pointer = step.default is None
-            test = f"{read} is not None" if is_pointer else f"{read} and {read} != defaults[{step.name!r}]"
-            yield f"{indent}if {test}: return True"
+        value = step.read(obj)
+        if value is None or value == step.default:
             continue
-        if step.container:
-            yield f"{indent}for {value} in {read}{'.values()' if step.container == 'map' else ''}:"
-        else:
-            yield f"{indent}if ({value} := {read}) is not None:"
-        yield from _generate_gated_field_check_code(step.inner, depth + 1)
-
-
-def _iter_leaf_field_nodes(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode]:
-    for step in steps:
-        yield from _iter_leaf_field_nodes(step.inner) if step.inner else (step,)
+        if not step.inner:
+            return True
+        for each in value.values() if step.container == "map" else value if step.container else (value,):
+            if _has_set_field(each, step.inner):
+                return True
+    return False
 
 
 def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iterator[tuple[str, str]]:
@@ -169,13 +167,9 @@ class FieldMatcher:
     def __init__(self, kind: type, wanted: Collection[str]) -> None:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
         self._steps = _build_field_tree(package, kind.__name__, wanted, {})
-        # This check runs on every write, so compile it into a single function for speed.
-        scope: dict[str, Any] = {
-            "defaults": {step.name: step.default for step in _iter_leaf_field_nodes(self._steps)}
-        }
-        lines = ("def occur_in(v0):", *_generate_gated_field_check_code(self._steps, 0), " return False")
-        exec("\n".join(lines), scope)  # noqa: S102  # generated from fields.tsv
-        self.occur_in: Callable[[Any], bool] = scope["occur_in"]
+
+    def occur_in(self, obj: Any) -> bool:
+        return _has_set_field(obj, self._steps)
 
     def find_paths(self, obj: Any) -> list[str]:
         return [path for _, path in _find_set_fields(obj, self._steps, "")]

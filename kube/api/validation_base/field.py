@@ -2,16 +2,12 @@
 
 Every validator has the signature ``validate_x(value, field)`` and reports errors to ``field``, using
 upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
-
-Nearly all objects are valid, so ``collect_errors`` first runs the validator in a fast mode that tracks no
-paths and stops at the first error. Only if there is an error does it run the validator again with paths.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from functools import cache
-from itertools import repeat
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -22,7 +18,7 @@ from kube.api.validation_base.internal_form import prepare_value_for_error_messa
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, GoNamedString, Path
 from kube.apimachinery.names import exceeds_utf8_byte_limit
-from kube.base.cost import EventLoopWorkBudget, charge_loop_work_budget, current_budget
+from kube.base.cost import charge_loop_work_budget
 
 T = TypeVar("T")
 
@@ -61,7 +57,7 @@ class Field(Path, frozen=True, gc=False):
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         """Returns a ``(field, item)`` pair for each list item."""
-        return ((self.index(i), value) for i, value in enumerate(values))
+        return ((self.index(i), value) for i, value in enumerate(values)) if values else ()
 
     def iter_attribute_paths_and_values(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given struct attributes."""
@@ -76,12 +72,12 @@ class Field(Path, frozen=True, gc=False):
             if value is not None
         ]
 
-    def _abort_on_first_error(self, error: Callable[..., FieldError], *arguments: Any) -> None:
+    def _report(self, error: Callable[..., FieldError], *arguments: Any) -> None:
         self.errors.append(error(self, *map(prepare_value_for_error_message, arguments)))
 
     def add_error(self, error: FieldError) -> None:
         """Records an existing FieldError."""
-        self._abort_on_first_error(lambda _: error)
+        self._report(lambda _: error)
 
     def warn(self, text: str, *, with_path: bool = True) -> None:
         """Records a warning, prefixed with the field's path unless ``with_path`` is False."""
@@ -93,13 +89,13 @@ class Field(Path, frozen=True, gc=False):
         """
         shown_value = GoNamedString(value) if named else value
         for detail in details:
-            self._abort_on_first_error(field.invalid, shown_value, detail)
+            self._report(field.invalid, shown_value, detail)
 
     def required(self, detail: str = "") -> None:
-        self._abort_on_first_error(field.required, detail)
+        self._report(field.required, detail)
 
     def forbidden(self, detail: str) -> None:
-        self._abort_on_first_error(field.forbidden, detail)
+        self._report(field.forbidden, detail)
 
     def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
         """Records an "Unsupported value" error.
@@ -108,22 +104,22 @@ class Field(Path, frozen=True, gc=False):
         Upstream quotes the two differently.
         """
         shown_value = GoNamedString(value) if named and isinstance(value, str) else value
-        self._abort_on_first_error(field.not_supported, shown_value, supported)
+        self._report(field.not_supported, shown_value, supported)
 
     def duplicate(self, value: object, detail: str = "") -> None:
-        self._abort_on_first_error(field.duplicate, value, detail)
+        self._report(field.duplicate, value, detail)
 
     def not_found(self, value: object, detail: str = "") -> None:
-        self._abort_on_first_error(field.not_found, value, detail)
+        self._report(field.not_found, value, detail)
 
     def too_long(self, max_bytes: int) -> None:
-        self._abort_on_first_error(field.too_long, max_bytes)
+        self._report(field.too_long, max_bytes)
 
     def add_too_many_error(self, actual: int, most: int) -> None:
-        self._abort_on_first_error(field.too_many, actual, most)
+        self._report(field.too_many, actual, most)
 
     def internal_error(self, error: Exception) -> None:
-        self._abort_on_first_error(field.internal_error, error)
+        self._report(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
         """Validates the value and records each error message. ``complaints`` is the validator function, such
@@ -239,77 +235,28 @@ def _json_names_by_attribute(cls: Any) -> dict[str, str]:
     return dict(zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True))
 
 
-class _ValidationFailedError(Exception):
-    """Aborts the fast validation pass at the first error."""
-
-
-class _FailFastField(Field, frozen=True, gc=False):
-    """A single Field reused for a whole object to avoid allocations. It raises ``_ValidationFailedError`` at
-    the first error.
-    """
-
-    work: EventLoopWorkBudget = msgspec.field(default_factory=current_budget)
-    """Limits how long validation may block the event loop. It is stored here to avoid a lookup for every item."""
-
-    def child(self, *_: str) -> Field:
-        return self
-
-    def index(self, _: int) -> Field:
-        self.work.spend(COST_PER_ITEM)
-        return self
-
-    def key(self, _: str) -> Field:
-        self.work.spend(COST_PER_ITEM)
-        return self
-
-    def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
-        if not values:
-            return ()  # a shortcut for the common empty list
-        if values.__class__ in _COMMON_SIZED_TYPES or isinstance(
-            values, Sized
-        ):  # the class is checked first because isinstance(..., Sized) is slow
-            self.work.spend(COST_PER_ITEM * len(values))
-        return zip(repeat(self), values)
-
-    def _abort_on_first_error(self, *_: Any) -> None:
-        raise _ValidationFailedError
-
-    def warn(self, *_: Any, **__: Any) -> None:
-        raise _ValidationFailedError
-
-
-_COMMON_SIZED_TYPES: Final = (tuple, list)
-
-
 def passes_validation(
     validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
 ) -> bool:
     """Returns whether the validator reports no errors or warnings for the values."""
-    try:
-        validator(*values, _FailFastField(features=features))
-    except _ValidationFailedError:
-        return False
-    return True
+    found = _run_validator(validator, values, features)
+    return not (found.errors or found.warnings)
 
 
 def collect_errors(
     validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
 ) -> list[FieldError]:
     """Runs the validator on top-level objects and returns its errors."""
-    try:
-        validator(*values, _FailFastField(features=features))
-    except _ValidationFailedError:
-        return _run_validator(validator, *values, features=features).errors
-    return []
+    return _run_validator(validator, values, features).errors
 
 
 def collect_warnings(check: Callable[..., None], *values: Any) -> list[str]:
     """Runs the check on top-level objects and returns its warnings."""
-    return [] if passes_validation(check, *values) else _run_validator(check, *values).warnings
+    return _run_validator(check, values, LATEST).warnings
 
 
 def _run_validator(
-    validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
+    validator: Callable[..., None], values: tuple[Any, ...], features: EnabledFeatureGates
 ) -> Field:
     whole = Field(features=features)
     validator(*values, whole)

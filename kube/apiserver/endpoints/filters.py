@@ -45,7 +45,7 @@ from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
 from kube.apiserver.flowcontrol.matching import RequestDigest
-from kube.apiserver.http.deadlines import RequestDeadline
+from kube.apiserver.http.deadlines import WRITE_TIMEOUT
 from kube.apiserver.http.messages import (
     HandlerResponse,
     HttpRequest,
@@ -115,8 +115,6 @@ class RequestState(Struct, frozen=True):
     warnings: list[str]
     headers: list[tuple[str, str]]
     """Headers to add to the response, even if it is an error."""
-    deadline: RequestDeadline
-    """The timeout for write requests. A handler that is expected to run longer can suspend it."""
     user: UserInfo = UserInfo()
     """The authenticated user. It is empty until the authentication filter has run."""
 
@@ -164,7 +162,6 @@ class FilterChain:
         self._rng = chance
         self._causes = causes
         self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
-        self._deadline = RequestDeadline(self._timeout)
         limit: Filter = self._apply_flow_control
         if not tuning.enable_priority_and_fairness:
             slots = max_in_flight.MaxInFlight(
@@ -213,9 +210,7 @@ class FilterChain:
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
         request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._access.stopwatch))
-        exchange = RequestState(
-            request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
-        )
+        exchange = RequestState(request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)])
         with because(self._causes.create_root_cause(f"{request.method} {request.path}")):
             response = await self._chain(exchange)
         response.headers += exchange.headers
@@ -279,8 +274,12 @@ class FilterChain:
                 return await inner(exchange)
         if exchange.info.verb in _READ_VERBS:
             return await inner(exchange)
-        with exchange.deadline:
-            return await inner(exchange)
+        async with asyncio.timeout(self._timeout) as timeout:
+            token = WRITE_TIMEOUT.set(timeout)
+            try:
+                return await inner(exchange)
+            finally:
+                WRITE_TIMEOUT.reset(token)
 
     async def _authenticate(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request = exchange.request

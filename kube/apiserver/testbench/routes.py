@@ -17,6 +17,7 @@ from kube.apiserver.authorization.interface import (
     authorize_or_raise,
 )
 from kube.apiserver.endpoints.filters import Inner, RequestState
+from kube.apiserver.http.deadlines import suspend_write_timeout
 from kube.apiserver.http.messages import HandlerResponse, HttpResponse, first_query_value, text_response
 from kube.apiserver.interception import ApiRequestInterceptor, Route
 from kube.apiserver.request_log import LoggedRequest
@@ -162,7 +163,7 @@ async def serve_testbench_routes(
         )
     query, body = {key: first_query_value(request.query, key) for key in request.query}, await request.body()
     # The "advance" route has no request timeout, because simulating several days can take minutes.
-    time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
+    time_limit = suspend_write_timeout() if name == "advance" else nullcontext()
     try:
         with request.cancel_on_disconnect(), time_limit:
             response = await route(query, body)
