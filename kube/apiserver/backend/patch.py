@@ -3,7 +3,6 @@
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/patch.go; field validation: KEP-2885.
 """
 
-from contextlib import suppress
 from itertools import chain, repeat
 from typing import Any, Final
 
@@ -20,14 +19,11 @@ from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, json_type_name
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
-from kube.apiserver.backend.excerpt import (
-    changes_only_named_fields,
-    copy_patched_fields_into_object,
-    extract_fields_named_in_patch,
-)
+from kube.apiserver.backend.typed_patch import TypedPatcher
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import (
     format_wrong_kind_message,
@@ -79,38 +75,28 @@ class Patcher:
         self._patch, problems = _parse_patch(patch, self._mode)
         prefix = "json patch " if patch.type == JSON_PATCH else ""
         self._problems = tuple(f"{prefix}{problem}" for problem in problems)
+        self._schema = objects.patch_schema if patch.type == STRATEGIC_MERGE_PATCH else None
+        is_typed = patch.type != JSON_PATCH and not problems
+        self._typed = TypedPatcher(patch.data, objects, self._mode, _merge) if is_typed else None
 
-    def _apply_to_tree(self, document: JsonTree) -> JsonTree:
-        """Applies the patch to a decoded JSON document. Raises PatchError."""
-        if self._type == JSON_PATCH:
-            return json_patch.apply_json_patch(document, self._patch)
-        if self._type == MERGE_PATCH:
-            return merge.apply_merge_patch(document, self._patch)
-        schema = self._objects.patch_schema
-        assert schema is not None
-        return strategic.apply_strategic_merge_patch(document, self._patch, schema)
-
-    def apply(self, current: StoredObjectVersion, ctx: Context) -> Any:
+    def apply(self, current: StoredObjectVersion, ctx: Context) -> ApiObject:
         """Returns the patched object, without applying defaults. Raises ApiError (400, 413, 422)."""
-        document, patch = current.encoded, self._patch
-        if (
-            self._type != JSON_PATCH
-            and len(document) + self._size <= COUNT_THRESHOLD_BYTES
-            and changes_only_named_fields(patch)
-        ):
-            # Fast path: patch only the fields that the patch names. If that fails, fall through and patch the
-            # whole object, which gives the full error message.
-            with suppress(errors.ApiError):
-                part = self._apply_and_decode(extract_fields_named_in_patch(document, patch), ctx)
-                return copy_patched_fields_into_object(part, current.object, patch, self._objects)
-        return self._apply_and_decode(document, ctx)
+        size = self._size + (current.size or len(current.encoded))
+        if self._typed is not None and size <= COUNT_THRESHOLD_BYTES:
+            new = self._typed.try_apply(current.object, self._patch, self._schema)
+            if new is not None and not _has_fields_of_later_version(new, ctx):
+                return new
+        return self._apply_to_json(current.encoded, ctx)
 
-    def _apply_and_decode(self, current: bytes, ctx: Context) -> Any:
+    def _apply_to_json(self, current: bytes, ctx: Context) -> ApiObject:
         charge_loop_work_budget(2 * (self._size + len(current)))
         converts = self._type == STRATEGIC_MERGE_PATCH
         document = jsontext.parse_json(current, verbatim=True)
         try:
-            data = msgspec.json.encode(_sort_keys_of_patched_objects(self._apply_to_tree(document), document))
+            if self._type == JSON_PATCH:
+                data = _encode_patched(json_patch.apply_json_patch(document, self._patch), document)
+            else:
+                data = _merge(document, self._patch, self._schema)
         except PatchError as error:
             raise error.to_api_error() from None
         except RecursionError:
@@ -128,7 +114,8 @@ class Patcher:
             raise self._invalid_patch_error(data, serializer.strict_decoding_message(problems))
         if self._mode == serializer.WARN:
             ctx.warn(*problems)
-        return mark_explicit_empty_lists(self._restore_type_meta(decoded.object, data), data)
+        new: ApiObject = mark_explicit_empty_lists(self._restore_type_meta(decoded.object, data), data)
+        return new
 
     def _restore_type_meta(self, obj: Any, data: bytes) -> Any:
         """Returns the patched object with its original kind and apiVersion.
@@ -167,6 +154,23 @@ class Patcher:
         else:
             shown = data.decode()
         return errors.invalid("", "", [field.invalid(Path("patch"), shown, why)])
+
+
+def _has_fields_of_later_version(obj: ApiObject, ctx: Context) -> bool:
+    if ctx.features is LATEST or ctx.resource.is_custom:
+        return False
+    return gated_fields.unknown_field_matcher(obj.__class__, ctx.features.version).occur_in(obj)
+
+
+def _merge(document: JsonTree, patch: JsonTree, schema: strategic.PatchSchema | None) -> bytes:
+    """Applies a strategic merge patch, or without ``schema`` a JSON merge patch. Raises PatchError."""
+    if schema is None:
+        return _encode_patched(merge.apply_merge_patch(document, patch), document)
+    return _encode_patched(strategic.apply_strategic_merge_patch(document, patch, schema), document)
+
+
+def _encode_patched(patched: JsonTree, before: JsonTree) -> bytes:
+    return msgspec.json.encode(_sort_keys_of_patched_objects(patched, before))
 
 
 def _sort_keys_of_patched_objects(patched: JsonTree, before: JsonTree) -> JsonTree:

@@ -56,6 +56,10 @@ _EMPTY_LIST_PATTERN: Final = re.compile(
 )
 
 
+def may_have_explicit_empty_list(data: bytes) -> bool:
+    return _EMPTY_LIST_PATTERN.search(data) is not None
+
+
 def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
     """Returns ``obj`` with marker values in place of the lists that the client sent as `[]`. ``data`` is the
     JSON from which ``obj`` was decoded.

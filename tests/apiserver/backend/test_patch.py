@@ -77,7 +77,7 @@ async def refused(awaitable) -> ApiError:
     ],
     ids=["json", "merge", "strategic"],
 )
-async def test_every_format(made, patch, type_, data):
+async def test_each_format_replaces_and_removes_keys(made, patch, type_, data):
     result = await patch(type_, data)
     assert result.data == {"k": "n"}
     assert result.metadata.labels == {"x": "1"}
@@ -161,7 +161,9 @@ async def test_a_version_in_the_patch_is_a_condition(made, patch):
         (MERGE, '{"metadata":{"name":"b"}}', 400, "the name of the object (b) does not match the name on"),
     ],
 )
-async def test_refusals(made, patch, type_, data, code, message):
+async def test_a_malformed_patch_gets_the_status_and_message_of_kubernetes(
+    made, patch, type_, data, code, message
+):
     error = await refused(patch(type_, data, field_validation="Strict"))
     assert error.code == code
     assert error.message.startswith(message)
@@ -175,12 +177,12 @@ async def test_refusals(made, patch, type_, data, code, message):
         ("true", "unrecognized type: string"),
     ],
 )
-async def test_a_value_of_a_wrong_type_in_a_strategic_patch(pod, patch, policy, why):
+async def test_a_wrong_type_in_a_strategic_patch_gets_the_converters_message(pod, patch, policy, why):
     error = await refused(patch(STRATEGIC, f'{{"spec":{{"restartPolicy":{policy}}}}}', plural="pods"))
     assert error.message.endswith(f"]]: {why}".replace("]]:", ']]":'))
 
 
-async def test_an_int_or_string_beyond_int32_in_a_strategic_patch(pod, patch):
+async def test_a_port_beyond_int32_in_a_strategic_patch_is_rejected(pod, patch):
     probe = '{"spec":{"containers":[{"name":"c","livenessProbe":{"httpGet":{"port":2147483648}}}]}}'
     error = await refused(patch(STRATEGIC, probe, plural="pods"))
     assert error.code == 422
@@ -217,24 +219,24 @@ async def test_a_refused_result_is_shown_with_unchanged_parts_as_they_were(made,
     assert '"labels":{"x":"1"},"finalizers":["x/y"]' in shown
 
 
-async def test_nothing_to_patch(patch):
+async def test_patching_a_missing_object_is_404(patch):
     error = await refused(patch(MERGE, "{}"))
     assert (error.code, error.message) == (404, 'configmaps "a" not found')
 
 
-async def test_too_many_operations(made, patch):
+async def test_a_json_patch_with_too_many_operations_is_413(made, patch):
     operations = ",".join(['{"op":"test","path":"/data/k","value":"v"}'] * 10_001)
     error = await refused(patch(JSON, f"[{operations}]"))
     assert error.code == 413
     assert "The allowed maximum operations in a JSON patch is 10000, got 10001" in error.message
 
 
-async def test_a_result_that_is_too_large(made, patch):
+async def test_a_result_that_is_too_large_is_413(made, patch):
     error = await refused(patch(MERGE, f'{{"data":{{"k":"{"x" * MAX_BYTES}"}}}}'))
     assert (error.code, error.message) == (413, "Request entity too large: limit is 3145728")
 
 
-async def test_other_media_types(made, patch):
+async def test_an_unknown_media_type_is_415_and_names_the_accepted_ones(made, patch):
     error = await refused(patch("text/plain", "{}"))
     assert error.code == 415
     assert error.message == (
@@ -244,7 +246,7 @@ async def test_other_media_types(made, patch):
     )
 
 
-async def test_fields_that_no_operation_has(made, patch):
+async def test_unknown_fields_of_a_json_patch_give_a_warning(made, patch):
     warnings: list[str] = []
     operations = '[{"op":"test","path":"/data/k","value":"v"},{"op":"add","path":"/data/n","value":"","x":1}]'
     await patch(JSON, operations, warnings=warnings)
@@ -254,18 +256,18 @@ async def test_fields_that_no_operation_has(made, patch):
 class TestFieldValidation:
     DATA = '{"data":{"k":"n"},"nope":1,"nope":2}'
 
-    async def test_ignored(self, made, patch):
+    async def test_ignore_accepts_unknown_fields_silently(self, made, patch):
         warnings: list[str] = []
         assert (await patch(MERGE, self.DATA, warnings=warnings, field_validation="Ignore")).data["k"] == "n"
         assert not warnings
 
     @pytest.mark.parametrize("mode", ["", "Warn"])
-    async def test_warned_about(self, made, patch, mode):
+    async def test_warn_names_unknown_and_duplicate_fields(self, made, patch, mode):
         warnings: list[str] = []
         assert (await patch(MERGE, self.DATA, warnings=warnings, field_validation=mode)).data["k"] == "n"
         assert warnings == ['duplicate field "nope"', 'unknown field "nope"']
 
-    async def test_refused(self, made, patch):
+    async def test_strict_rejects_unknown_and_duplicate_fields(self, made, patch):
         error = await refused(patch(MERGE, self.DATA, field_validation="Strict"))
         assert error.code == 422
         assert error.message.endswith('strict decoding error: duplicate field "nope", unknown field "nope"')
@@ -310,7 +312,7 @@ async def test_a_patch_does_not_make_something_else_of_an_object(made, patch, ch
         "{}",
     ],
 )
-async def test_patching_an_excerpt_gives_what_patching_the_whole_object_gives(
+async def test_unusual_patches_have_the_same_outcome_on_structs_as_on_json(
     made, patch, type_, data, monkeypatch
 ):
     async def outcome():
@@ -321,6 +323,6 @@ async def test_patching_an_excerpt_gives_what_patching_the_whole_object_gives(
             return error.message
         return found, warnings
 
-    of_excerpt = await outcome()
-    monkeypatch.setattr("kube.apiserver.backend.patch.changes_only_named_fields", lambda _: False)
-    assert of_excerpt == await outcome()
+    of_structs = await outcome()
+    monkeypatch.setattr("kube.apiserver.backend.patch.TypedPatcher.try_apply", lambda *_: None)
+    assert of_structs == await outcome()
