@@ -84,7 +84,7 @@ def vary(value, rng, oddness):
 def find_outcome(patcher, entry):
     ctx = Context(UserInfo(), TABLE.by_api_version("v1", "Pod"), 0.0, SeededRandom(1), features=LATEST)
     try:
-        return encode(patcher.apply(entry, ctx)), ctx.warnings
+        return json.loads(encode(patcher.apply(entry, ctx))), ctx.warnings
     except ApiError as error:
         return error.code, error.message
 
