@@ -91,7 +91,7 @@ async def of_the_api_server() -> AsyncIterator[tuple[str, Operation]]:
     """The requests pass RBAC, which grants their user all permissions."""
     async with served() as (cluster, connect):
         await cluster.client.create(widget_definition())
-        await asyncio.sleep(1)
+        await asyncio.sleep(12)  # the server's repair loop starts after ten seconds
         wire = connect("operator")
 
         async def send(*request: Any) -> None:

@@ -57,7 +57,11 @@ class Field(Path, frozen=True, gc=False):
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         """Returns a ``(field, item)`` pair for each list item."""
-        return ((self.index(i), value) for i, value in enumerate(values)) if values else ()
+        if not values:
+            return ()
+        items, errors, warnings, features = tuple(values), self.errors, self.warnings, self.features
+        charge_loop_work_budget(COST_PER_ITEM * len(items))
+        return [(Field(i, self, errors, warnings, features), value) for i, value in enumerate(items)]
 
     def iter_attribute_paths_and_values(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given struct attributes."""

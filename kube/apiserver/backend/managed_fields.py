@@ -43,6 +43,9 @@ from kube.base.cache import memoize
 from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
+_REMEMBERED_OBJECTS: Final = 4
+_MAX_REMEMBERED_BYTES: Final = 32 * 1024
+
 
 class _KindVersionConverter:
     """Converts objects between the API versions of one kind. Implements ``updater.VersionConverter``.
@@ -119,9 +122,9 @@ class ManagedFieldsTracker:
         self._transitions = ManagedFieldsUpdateCache()
         """Caches how updates change managedFields, because many pods get the same status updates."""
         self._cached_entries_for_content = memoize(256)(self._compute_initial_managed_fields)
-        """Caches the managedFields entries of new objects with identical content, such as the pods of one
-        template.
-        """
+        """Caches the managedFields entries of new objects with identical content."""
+        self._recently_created: tuple[tuple[ApiObject, Entries], ...] = ()
+        """Objects whose entries the next ones may share, such as the pods of one template and their Events."""
 
     def record_write(self, old: ApiObject | None, new: ApiObject, manager: str, now: float) -> ApiObject:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
@@ -157,13 +160,15 @@ class ManagedFieldsTracker:
         """Returns the managedFields entry for a new object. The caller fills in the manager name and the time."""
         if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
-        # Blank out label and annotation values, which don't affect ownership. More objects then share a cache
-        # entry.
-        bare = _without_system_fields(new)
-        for name in ("labels", "annotations"):
-            if texts := getattr(bare.metadata, name):
-                bare = with_metadata(bare, name, dict.fromkeys(texts, ""))
-        return self._cached_entries_for_content(encode(bare))
+        # Ownership depends on which fields are set, not on their values.
+        for other, entries in self._recently_created:
+            if self._objects.replaced_fields_finder(other, new) is not None:
+                return entries
+        data = encode(_without_system_fields(new))
+        entries = self._cached_entries_for_content(data)
+        if len(data) <= _MAX_REMEMBERED_BYTES:
+            self._recently_created = ((new, entries), *self._recently_created[: _REMEMBERED_OBJECTS - 1])
+        return entries
 
     def _compute_initial_managed_fields(self, data: bytes) -> Entries:
         """Computes the managedFields entry for a new object with this encoded content."""
