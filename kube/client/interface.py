@@ -6,12 +6,13 @@ A transport works in process (``kube.apiserver.local``), where objects are passe
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Generic, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar
 
 from msgspec import Struct
 
 from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.meta.hints import reject_use_as_dict
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.watch import AnyWatchEvent
 
@@ -137,6 +138,9 @@ class ObjectList(Struct, Generic[T], frozen=True, dict=True):
 
     def __getitem__(self, index: int) -> T:
         return self.items[index]
+
+    if not TYPE_CHECKING:
+        keys = reject_use_as_dict
 
 
 class WatchSink(Protocol):

@@ -45,9 +45,8 @@ def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     """Returns one YAML document per object. As in ``kubectl get -o yaml``, managed fields are omitted."""
     from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 
-    if hasattr(obj, "keys") or hasattr(
-        obj, "model_dump"
-    ):  # a dict or a pydantic model is one object, though iterable
+    # A dict or a pydantic model is one object, though iterable.
+    if not isinstance(obj, Struct) and (hasattr(obj, "keys") or hasattr(obj, "model_dump")):
         return to_yaml([cast("Any", obj)])
     trees = [to_dict(each) for each in (obj if isinstance(obj, Iterable) else (obj,))]
     for tree in trees:
@@ -63,7 +62,7 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     kind in a built-in group. A ``CustomResource`` class checks the values as a server with its CRD would, apart
     from CEL rules, and raises InvalidError.
     """
-    if not hasattr(data, "keys"):
+    if isinstance(data, Struct) or not hasattr(data, "keys"):
         raise TypeError(
             f"pass a dict, not {type(data).__name__}: Client.apply takes strings, paths and lists"
         )

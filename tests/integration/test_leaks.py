@@ -3,8 +3,10 @@
 import asyncio
 import gc
 import logging
+import os
 import re
 import sys
+import threading
 from collections import deque
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +28,8 @@ from kube.apimachinery.serializer import decode, encode
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.controllers.garbagecollector.graph import GraphNode
 from kube.simulation import LoopClock, run
+from kube.testing import KubeServer
+from tests.e2e.objects import deployment
 from tests.integration.test_custom_resources import until_gone
 
 
@@ -154,3 +158,24 @@ def test_clusters_share_no_uid_or_time_of_their_default_objects():
     first, second = (run(read_default_role(start)) for start in (1_800_000_000, 1_900_000_000))
     assert first.uid != second.uid
     assert [each.managed_fields[0].time[:4] for each in (first, second)] == ["2027", "2030"]
+
+
+@pytest.mark.long
+@pytest.mark.skipif(sys.platform == "win32", reason="it lists /dev/fd")
+def test_clusters_in_a_row_leave_no_objects_threads_or_files_behind():
+    """For a longer run, set the environment variable CLUSTERS."""
+
+    def use_clusters(count):
+        for _ in range(count):
+            with KubeServer() as server:
+                server.client.create(deployment("web", 3))
+                server.client.wait_for("deployment", "web", lambda found: found.status.ready_replicas == 3)
+        del server
+        gc.collect()
+        return len(gc.get_objects()), threading.active_count(), len([*Path("/dev/fd").iterdir()])
+
+    count = int(os.environ.get("CLUSTERS", "10"))
+    before, after = use_clusters(3), use_clusters(count)
+    assert after[0] - before[0] < 300, "a cluster has tens of thousands of objects"
+    assert after[1] <= before[1]
+    assert after[2] <= before[2]

@@ -39,6 +39,8 @@ WRONG = {
     "pod.name": "use .metadata.name",
     "site.name": "use .metadata.name",
     "pod['metadata']['name']": "use .metadata, or convert it with kube.to_dict(obj)",
+    "dict(pod)": "kube.to_dict(obj)",
+    "dict(await c.list('pods'))": "kube.to_dict(obj)",
     "pod.status.podIP": "use .pod_ip",
     "pod.to_dict()": "use kube.to_dict(obj)",
     "pod.spec.node_name = 'a'": "client.patch, or make a copy with msgspec.structs.replace(obj, node_name=...)",

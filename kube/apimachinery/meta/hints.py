@@ -37,6 +37,11 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
     )
 
 
+def reject_use_as_dict(obj: object) -> NoReturn:
+    """Stands in for ``keys``, which ``dict(obj)``, ``**obj`` and FastAPI's encoder call."""
+    raise TypeError(f"{type(obj).__name__} is not a dict: convert each API object with kube.to_dict(obj)")
+
+
 def install_attribute_hints(values: Iterable[Any]) -> None:
     """Makes each API type in ``values`` raise a helpful error for a misspelled attribute or an assignment."""
     for cls in values:
@@ -54,5 +59,7 @@ def install_attribute_hints(values: Iterable[Any]) -> None:
                     and not hasattr(builtins, name)
                 ):
                     setattr(cls, name, _WrongAttributeHintDescriptor(name, right))
+            if "metadata" in fields and "keys" not in fields:
+                cls.keys = reject_use_as_dict  # type: ignore[attr-defined]  # hidden from type checkers
             # Set this on every class, because msgspec overrides an inherited ``__setattr__``.
             cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # replaces the method on purpose
