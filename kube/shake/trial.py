@@ -318,13 +318,13 @@ class FaultInjectionTrial:
         self.cluster.loopback.interceptor.faults = self._tap
         try:
             await probe.delete_objects(client)
-            waited, tried_at = 0.0, self.idle_seconds
+            waited = tried_at = 0.0
             while not (usual or awaited) <= probe.reactions and waited < timeout:
                 is_busy = await self._wait_one_tick()
                 waited += self._machine.tick_seconds * (BUSY_TICK_FRACTION if is_busy else 1)
                 # Let the garbage collector remove the children first, or there would be nothing to do.
-                if self.idle_seconds > tried_at + self._settings.quiet / 2:
-                    tried_at = self.idle_seconds
+                if waited > tried_at + self._settings.quiet / 2:
+                    tried_at = waited
                     await probe.create_deleted_objects(client)
         finally:
             self.cluster.loopback.interceptor.faults = None
