@@ -1,5 +1,6 @@
 """The top-level ``kube`` command group."""
 
+import gc
 import os
 import signal
 import sys
@@ -174,6 +175,7 @@ def main() -> None:
     # If stdout is closed, the next file opened would get descriptor 1. Let /dev/null take it.
     if sys.stdout is None:
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # stdout stays open until the process exits
+    gc.set_threshold(20_000)  # a command begins with imports, which create many objects and little garbage
     try:
         kube.main(prog_name="kube", standalone_mode=False)
     except click.UsageError as error:

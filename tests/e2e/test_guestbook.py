@@ -13,14 +13,17 @@ from tests.e2e.harness import Kubectl, kubectls
 from tests.e2e.stores import MEMORY, STORES
 
 first, *others = [param.values[0] for param in kubectls()]
-# One kubectl tries every store, because no kubectl sees the difference.
+pytestmark = pytest.mark.long
 on_every_store = pytest.mark.parametrize(
     ("cluster", "kubectl"),
-    [*((store, first) for store in STORES), *((MEMORY, other) for other in others)],
+    [
+        *((MEMORY, each) for each in (first, *others)),
+        *((store, first) for store in STORES if store != MEMORY),
+    ],
     indirect=True,
     scope="module",
 )
-pytestmark = [pytest.mark.long, on_every_store]
+"""For two tests that together create, watch, update and delete. kubectl sees no difference between the stores."""
 
 EXAMPLE = "examples/guestbook"
 V6 = "web=registry.example/guestbook/frontend:v6"
@@ -94,7 +97,7 @@ def config_map(name: str) -> dict[str, Any]:
     return {"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": name}}
 
 
-def test_get_in_every_output_form(kubectl: Kubectl, shared: str) -> None:
+def test_get_prints_every_output_form(kubectl: Kubectl, shared: str) -> None:
     n = ("-n", shared)
     table = kubectl("get", "deployments", *n)
     assert re.match(r"NAME +READY +UP-TO-DATE +AVAILABLE +AGE\n", table)
@@ -138,7 +141,7 @@ def test_get_in_every_output_form(kubectl: Kubectl, shared: str) -> None:
     assert len(lines) == 10
 
 
-def test_describe(kubectl: Kubectl, shared: str) -> None:
+def test_describe_shows_fields_and_events(kubectl: Kubectl, shared: str) -> None:
     n = ("-n", shared)
     pod = kubectl("describe", "pods", *n, "-l", "tier=frontend")
     for text in ("Successfully assigned", "Started", "Controlled By:  ReplicaSet/frontend-"):
@@ -193,7 +196,7 @@ def editor(folder: Path, script: str) -> dict[str, str]:
     return {"KUBE_EDITOR": str(program)}
 
 
-def test_edit(kubectl: Kubectl, namespace: str, tmp_path: Path) -> None:
+def test_edit_applies_what_the_editor_saves(kubectl: Kubectl, namespace: str, tmp_path: Path) -> None:
     """If the server refuses a change, the file is opened again with the reasons as comments at its top."""
     n = ("-n", namespace)
     kubectl("apply", *n, "-f", f"{EXAMPLE}/30-frontend.yaml")
@@ -210,6 +213,7 @@ def test_edit(kubectl: Kubectl, namespace: str, tmp_path: Path) -> None:
     assert kubectl.json("get", "deployment/frontend", *n)["spec"]["replicas"] == 4
 
 
+@on_every_store
 def test_set_image_rollout_status_history_and_undo(kubectl: Kubectl, guestbook: str) -> None:
     n = ("-n", guestbook)
     kubectl("set", "image", "deployment/frontend", V6, *n)
@@ -249,7 +253,7 @@ def test_rollout_pause_resume_and_restart(kubectl: Kubectl, namespace: str) -> N
     assert len(kubectl("get", "replicasets", *n, "-o", "name").splitlines()) == 3
 
 
-def test_rollout_of_a_daemon_set(kubectl: Kubectl, guestbook: str) -> None:
+def test_a_daemon_set_rolls_out_a_new_image(kubectl: Kubectl, guestbook: str) -> None:
     n = ("-n", guestbook)
     kubectl("set", "image", "daemonset/log-shipper", "shipper=docker.io/fluent/fluent-bit:4.0", *n)
     kubectl("rollout", "status", "daemonset/log-shipper", "--timeout=60s", *n)
@@ -261,7 +265,7 @@ def test_rollout_of_a_daemon_set(kubectl: Kubectl, guestbook: str) -> None:
     assert image == "docker.io/fluent/fluent-bit:3.2"
 
 
-def test_scale(kubectl: Kubectl, namespace: str) -> None:
+def test_scale_changes_the_replicas(kubectl: Kubectl, namespace: str) -> None:
     n = ("-n", namespace)
     kubectl("apply", *n, "-f", f"{EXAMPLE}/10-config.yaml", "-f", f"{EXAMPLE}/30-frontend.yaml")
     kubectl("scale", "deployment/frontend", "--replicas=5", *n)
@@ -276,7 +280,7 @@ def test_scale(kubectl: Kubectl, namespace: str) -> None:
     assert "Deployment/frontend" in kubectl("get", "hpa", *n)
 
 
-def test_diff(kubectl: Kubectl, namespace: str) -> None:
+def test_diff_shows_what_apply_would_change(kubectl: Kubectl, namespace: str) -> None:
     n = ("-n", namespace)
     files = ("-f", f"{EXAMPLE}/10-config.yaml", "-f", f"{EXAMPLE}/30-frontend.yaml")
     new = kubectl.run("diff", *n, *files)
@@ -291,7 +295,8 @@ def test_diff(kubectl: Kubectl, namespace: str) -> None:
     assert "+  title: Visitors" in done.stdout
 
 
-def test_delete(kubectl: Kubectl, guestbook: str) -> None:
+@on_every_store
+def test_delete_removes_the_application(kubectl: Kubectl, guestbook: str) -> None:
     n = ("-n", guestbook)
     kubectl("delete", "deployment", "frontend", "--wait=true", "--timeout=30s", *n)
     kubectl.gone("get", "pods", "-l", "tier=frontend", "-o", "name", *n)

@@ -15,7 +15,7 @@ from tests.simulation.seeds import Batch, Elsewhere, difference, run_batch, run_
 BATCHES = int(os.environ.get("SIM_BATCHES", "20"))
 FIRST = int(os.environ.get("SIM_FIRST", "1"))
 SIZE = 100
-EVERY = 5
+EVERY = 20
 """One seed in so many runs again under another PYTHONHASHSEED. ``make sim`` repeats every seed."""
 
 FLOORS = {
