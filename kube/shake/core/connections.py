@@ -78,8 +78,8 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
 
 
 def name_unreachable_addresses(runs: Sequence[RecordedRun], masks: VolatileFieldMasks) -> str:
-    """Names the pods and Services that the operator can't reach in the last run that tries to, or returns ""."""
-    for run in reversed(runs):
+    """Names the pods and Services that the operator can't reach in the last state that shows any, or returns ""."""
+    for run in (state for each in reversed(runs) for state in reversed(each.states)):
         find_address = build_address_finder((ref for ref, _ in run.objects), masks, run.suffixes)
         if addresses := sorted({*map(find_address, run.log.splitlines())} - {""}):
             return ", ".join(addresses[:3])

@@ -2,7 +2,11 @@
 
 import pytest
 
-from kube.shake.core.connections import build_address_finder, find_failed_connections
+from kube.shake.core.connections import (
+    build_address_finder,
+    find_failed_connections,
+    name_unreachable_addresses,
+)
 from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.records import ObjectRef, RecordedRun
 
@@ -47,6 +51,11 @@ def test_only_failed_connections_into_the_cluster_count(line: str, counts: bool)
 def test_the_address_is_named(line: str, address: str) -> None:
     masks = VolatileFieldMasks(ranges=["10.244.0.0/16", "10.96.0.0/12"])
     assert build_address_finder([ObjectRef("Service", "shop", "db")], masks, ())(line) == address
+
+
+def test_a_failure_before_the_tests_cleanup_is_remembered() -> None:
+    run = RecordedRun(log="deleted", checkpoints=(RecordedRun(log="dial tcp 10.244.0.7:80: timeout"),))
+    assert name_unreachable_addresses([run], VolatileFieldMasks(ranges=["10.244.0.0/16"])) == "10.244.0.7:80"
 
 
 def test_the_same_error_has_the_same_key_in_another_run() -> None:
