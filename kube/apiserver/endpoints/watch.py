@@ -54,6 +54,7 @@ _PAUSE_THRESHOLD_SECONDS: Final = 0.001
 tasks can run.
 """
 _MAX_PAUSE_SECONDS: Final = 0.02
+_MAX_STREAMS_WITHOUT_PAUSE: Final = 16
 
 
 class _WatchEvent(Struct, frozen=True):
@@ -218,8 +219,8 @@ class WatchFrameEncoder:
 class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    Streams are flushed in rounds. After a slow round, the flusher pauses for about as long as the round took,
-    up to a limit.
+    Streams are flushed in rounds. After a slow round of many streams, the flusher pauses for about as long as
+    the round took, up to a limit. A few streams, such as the initial events of informers, only yield, as lists do.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
@@ -232,6 +233,7 @@ class WatchFlusher:
         """The watch streams whose pending events will be written in the next round of flushing."""
         self._scheduled = False
         self._spent = 0.0
+        self._stream_count = 0
         self._batches: dict[tuple[str, StoredEvent], _EncodedEventBatch] = {}
         """The batches of this round by format and first event, kept so that other streams can reuse them."""
 
@@ -261,7 +263,7 @@ class WatchFlusher:
     def _start_flushing_queued_streams(self) -> None:
         self._due.extend(self._next)
         self._next.clear()
-        self._spent = 0.0
+        self._spent, self._stream_count = 0.0, len(self._due)
         self._flush_for_time_slice()
 
     def _flush_for_time_slice(self) -> None:
@@ -283,7 +285,10 @@ class WatchFlusher:
             return
         self._batches.clear()
         if self._next:
-            rest = self._spent if self._spent >= _PAUSE_THRESHOLD_SECONDS else 0.0
+            is_slow = (
+                self._stream_count > _MAX_STREAMS_WITHOUT_PAUSE and self._spent >= _PAUSE_THRESHOLD_SECONDS
+            )
+            rest = self._spent if is_slow else 0.0
             loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flushing_queued_streams)
         else:
             self._scheduled = False

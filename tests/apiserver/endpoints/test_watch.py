@@ -424,6 +424,18 @@ async def test_an_event_after_a_long_round_waits_for_no_pause(monkeypatch):
     assert len(writer.frames) == 2
 
 
+async def test_a_long_backlog_of_one_stream_is_written_without_pauses(monkeypatch):
+    seconds = iter(range(1000))
+    monkeypatch.setattr(watch_module, "perf_counter", lambda: next(seconds) * 1000)
+    monkeypatch.setattr(watch_module, "_MAX_PAUSE_SECONDS", 1000.0)
+    monkeypatch.setattr(watch_module, "_MAX_FLUSH_BYTES", 1)
+    stream, writer = new_stream(), Writer()
+    stream.deliver([event(f"e{number}") for number in range(500)])
+    stream.on_opened(writer, writer.finish)
+    await until(lambda: len(writer.events) == 500)
+    assert len(writer.frames) > 2
+
+
 async def test_a_stream_that_cannot_be_written_stops_no_other():
     flusher, broken, sound = WatchFlusher(), Writer(), Writer()
     broken.write = broken.abort = None
