@@ -287,9 +287,6 @@ class PodWorker:
             self.removed = True
             self._dirty = True
             return
-        version = written.metadata.resource_version
-        if version and version == self.pod.metadata.resource_version:  # the version is empty for static pods
-            written = self.pod  # the watch has already delivered this version, so keep only that copy
         self._written = written.status
         if self.pod is pod or _resource_version(written) > _resource_version(self.pod):
             before = self.pod
@@ -304,7 +301,6 @@ class PodWorker:
         """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
-            self._reuse_watch_cache_pod_object(pod)
             return
         if _resource_version(pod) < _resource_version(old):
             return
@@ -337,16 +333,6 @@ class PodWorker:
             self._runtime.allocation.detect_resize(self.pod, pod)
         self.pod = pod
         self._runtime.pod = self.with_allocated_resources(pod)
-
-    def _reuse_watch_cache_pod_object(self, same: Pod) -> None:
-        """Replaces ``self.pod`` with an equal object from the watch. The watch cache holds that object
-        anyway, so sharing it saves memory.
-        """
-        old, self.pod = self.pod, same
-        if self._written is old.status:
-            self._written = same.status
-        if self._runtime.pod is old:
-            self._runtime.pod = same
 
     def on_pod_deleted(self, pod: Pod) -> None:
         """Handles the pod's deletion; ``pod`` is its final version. Its resources are freed immediately,
