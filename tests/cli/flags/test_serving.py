@@ -20,7 +20,14 @@ async def test_only_the_usual_port_may_be_in_use() -> None:
         port = busy.getsockname()[1]
         async with AsyncExitStack() as stack:
             serve = partial(
-                _start_metrics_server, system, None, Connection(server=""), stack, pair=None, usual_port=port
+                _start_metrics_server,
+                system,
+                None,
+                Connection(server=""),
+                stack,
+                {},
+                pair=None,
+                usual_port=port,
             )
             await serve(host="127.0.0.1", port=None)
             with pytest.raises(CommandError, match="in use"):
