@@ -45,6 +45,7 @@ def _collect_changed_field_paths(
             # An empty value can mean unset, so the field may have been added or removed.
             return False
         if is_whole or form in _SCALARS:
+            # A struct without any field set is truthy, but it can mean unset too.
             if form.__class__ is _STRUCT_METACLASS and form() in (before, after):
                 return False
             found.append((*path, element))

@@ -59,11 +59,6 @@ def items_per_time_slice(cost: float) -> int:
     return max(1, int(SLICE / cost))
 
 
-def current_budget() -> EventLoopWorkBudget:
-    """Returns the current work budget. Hot loops can keep it to avoid repeated lookups."""
-    return ON_LOOP.get() or EventLoopWorkBudget(UNLIMITED_BUDGET)
-
-
 def remaining_work_budget() -> int | None:
     """Returns the remaining budget of the current computation, or None if it is not metered."""
     found = ON_LOOP.get()

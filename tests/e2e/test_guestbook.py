@@ -160,7 +160,7 @@ def test_describe_shows_fields_and_events(kubectl: Kubectl, shared: str) -> None
         assert text in kubectl("describe", name, *n)
 
 
-def test_label_annotate_and_edit_by_patch(kubectl: Kubectl, namespace: str) -> None:
+def test_label_annotate_and_every_patch_type_change_a_deployment(kubectl: Kubectl, namespace: str) -> None:
     n = ("-n", namespace)
     kubectl("apply", *n, "-f", f"{EXAMPLE}/30-frontend.yaml")
     kubectl("label", "deployment/frontend", "stage=test", *n)
@@ -236,7 +236,9 @@ def test_set_image_rollout_status_history_and_undo(kubectl: Kubectl, guestbook: 
     assert images == {"registry.example/guestbook/frontend:v6"}
 
 
-def test_rollout_pause_resume_and_restart(kubectl: Kubectl, namespace: str) -> None:
+def test_a_paused_deployment_rolls_out_on_resume_and_again_on_restart(
+    kubectl: Kubectl, namespace: str
+) -> None:
     n = ("-n", namespace)
     kubectl("apply", *n, "-f", f"{EXAMPLE}/10-config.yaml", "-f", f"{EXAMPLE}/30-frontend.yaml")
     kubectl("rollout", "status", "deployment/frontend", "--timeout=30s", *n)

@@ -184,7 +184,7 @@ OBJECTS = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "changes", "expected"), OBJECTS.values(), ids=OBJECTS)
-def test_objects(cls, tree, changes, expected, faults):
+def test_a_new_object_is_rejected_with_the_errors_of_its_invalid_fields(cls, tree, changes, expected, faults):
     assert faults(cls, tree, changes) == expected
 
 
@@ -235,5 +235,7 @@ UPDATES = {
 @pytest.mark.parametrize(
     ("cls", "tree", "before", "after", "subresource", "expected"), UPDATES.values(), ids=UPDATES
 )
-def test_updates(cls, tree, before, after, subresource, expected, update_faults):
+def test_an_update_is_rejected_with_the_errors_of_its_forbidden_changes(
+    cls, tree, before, after, subresource, expected, update_faults
+):
     assert update_faults(cls, tree, before, after, subresource) == expected

@@ -106,7 +106,7 @@ async def test_a_watch_from_a_version_sees_what_came_after_it(api, watch):
         "/api/v1/watch/namespaces/default/configmaps/b",
     ],
 )
-async def test_the_older_paths(api, watch, path):
+async def test_the_deprecated_watch_paths_stream_events(api, watch, path):
     await api.create("b")
     assert seen(await (await watch(path)).take(1)) == [("ADDED", "b")]
 
@@ -154,7 +154,7 @@ async def test_a_version_that_is_not_there_is_the_only_event_of_a_watch(api, wat
     assert watchers(api) == 0
 
 
-async def test_watches_within_the_process_raise_it(api, unavailable, sink):
+async def test_an_in_process_watch_of_an_unavailable_version_raises_the_error(api, unavailable, sink):
     for version, error in unavailable.items():
         request = Request(
             verb="list", resource=api.core.row("configmaps"), options=RequestOptions(resource_version=version)

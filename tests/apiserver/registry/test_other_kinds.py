@@ -80,7 +80,7 @@ async def test_a_node_comes_with_its_status_and_changes_it_apart(api):
 
 
 @pytest.mark.parametrize("kind", [ConfigMap, Secret])
-async def test_immutable_data_stays(api, kind):
+async def test_an_immutable_object_cannot_be_made_mutable(api, kind):
     made = await api.create(kind(metadata=meta(), immutable=True))
     with pytest.raises(ApiError, match="field is immutable when `immutable` is set") as refused:
         await api.update(replace(made, immutable=False))
@@ -133,7 +133,7 @@ async def test_some_kinds_are_created_by_put(api, obj):
         await api.update(obj)
 
 
-async def test_others_are_not(api):
+async def test_a_put_does_not_create_a_config_map(api):
     with pytest.raises(ApiError) as refused:
         await api.update(ConfigMap(metadata=meta()))
     assert is_not_found(refused.value)
@@ -153,7 +153,7 @@ def event(name="e", **fields):
     return Event(metadata=meta(name), involved_object=about, reason="R", message="m", type="Normal", **fields)
 
 
-async def test_one_event_has_two_faces(api):
+async def test_a_core_event_is_also_served_by_the_events_group(api):
     await api.create(event(reporting_component="c", count=3))
     seen = await api.get(events_v1.Event, "e")
     assert (seen.regarding.name, seen.note, seen.reporting_controller) == ("p", "m", "c")
@@ -182,7 +182,7 @@ async def test_the_newer_api_is_stricter(api):
 # autoscalers
 
 
-async def test_one_autoscaler_has_two_faces(api):
+async def test_a_v1_autoscaler_is_also_served_as_v2(api):
     reference = autoscaling_v1.CrossVersionObjectReference(kind="Deployment", name="d", api_version="apps/v1")
     spec = autoscaling_v1.HorizontalPodAutoscalerSpec(
         scale_target_ref=reference, max_replicas=3, target_cpu_utilization_percentage=50
@@ -257,7 +257,7 @@ async def test_the_time_of_a_taint_is_that_of_its_effect(api, clock):
 # component statuses
 
 
-async def test_component_statuses(api):
+async def test_component_statuses_report_the_health_of_each_component(api):
     etcd, scheduler = await api.call("list", ComponentStatus)
     assert (etcd.metadata.name, etcd.conditions[0].status, etcd.conditions[0].message) == (
         "etcd-0",
@@ -287,7 +287,7 @@ async def test_component_statuses(api):
         (None, TypedObjectReference(api_group="x.io", kind="Image", name="i", namespace="other"), False),
     ],
 )
-async def test_sources_of_claims_that_are_ignored(api, source, reference, kept):
+async def test_a_claim_drops_an_unsupported_data_source(api, source, reference, kept):
     spec = PersistentVolumeClaimSpec(
         access_modes=("ReadWriteOnce",),
         resources=VolumeResourceRequirements(requests={"storage": Quantity("1Gi")}),

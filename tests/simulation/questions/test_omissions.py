@@ -143,7 +143,7 @@ def test_running_jobs_keep_their_nodes(tmp_path: Path) -> None:
     ],
     ids=["fits", "too many", "too large", "no requests", "absent class", "pod in a new namespace"],
 )
-def test_a_workload_that_is_not_deployed_yet(
+def test_headroom_for_a_new_workload_is_answered_from_its_manifest(
     manifest: Tree, outcome: str, summary: str, tmp_path: Path
 ) -> None:
     (path := tmp_path / "new.json").write_text(json.dumps(manifest))
