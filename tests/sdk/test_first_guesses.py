@@ -1,6 +1,7 @@
 """What a Python developer types first either works, or gets a message with the spelling that does."""
 
 import asyncio
+import json
 import re
 from datetime import UTC, datetime, timedelta
 
@@ -11,6 +12,7 @@ import kube
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod
 from kube.simulation import LoopClock, run
+from kube.testing import KubeServer
 from tests.e2e.harness import REPOSITORY
 from tests.sdk.contract.world import deployment, manifest
 
@@ -231,3 +233,15 @@ async def test_a_cluster_whose_manifests_are_refused_leaves_nothing_running():
     with pytest.raises(kube.ApiError, match="Website"):
         await kube.Cluster(manifests=SITE).start()
     assert asyncio.all_tasks() == before
+
+
+async def test_the_error_of_json_dumps_names_to_dict_when_it_leaves_a_cluster_or_client():
+    hint = re.escape("kube.to_dict(obj)")
+    with pytest.raises(TypeError, match=hint):
+        async with kube.Cluster(nodes=0) as cluster:
+            json.dumps(await cluster.client.get("namespace/default"))
+    with KubeServer(nodes=0) as server, pytest.raises(TypeError, match=hint):
+        async with kube.Client.from_kubeconfig(server.kubeconfig) as client:
+            json.dumps(await client.get("namespace/default"))
+    with pytest.raises(TypeError, match=hint), KubeServer(nodes=0) as server:
+        json.dumps(server.client.get("namespace/default"))
