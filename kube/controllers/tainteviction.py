@@ -57,9 +57,11 @@ class TaintEvictionController:
         )
 
     def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        if new is None or no_execute_taints(old) == no_execute_taints(new):
+        if no_execute_taints(old) == no_execute_taints(new):
             return ()
-        return [meta_namespace_key(pod) for pod in self._pods.by_index(BY_NODE, new.metadata.name)]
+        node = old if new is None else new
+        assert node is not None
+        return [meta_namespace_key(pod) for pod in self._pods.by_index(BY_NODE, node.metadata.name)]
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         if new is None:

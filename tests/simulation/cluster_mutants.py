@@ -416,7 +416,7 @@ MUTANTS = (
     _of_administrators(
         "pods-stay-on-a-reserved-node",
         "controllers/tainteviction.py",
-        "        if new is None or no_execute_taints(old) == no_execute_taints(new):",
+        "        if no_execute_taints(old) == no_execute_taints(new):",
         "        if True:",
         "the cluster converges once faults stop",
         controller="taint-eviction",

@@ -170,6 +170,22 @@ async def test_tolerations_run_out_or_are_spared(cluster):
     assert await evicted() == ["brief"]
 
 
+@virtual
+async def test_a_toleration_starts_again_on_a_node_that_was_deleted_and_recreated(cluster):
+    tainted = (Taint(key="k", effect="NoExecute"),)
+    await cluster.node("n", taints=tainted)
+    await pod_on(cluster, "n", tolerations=(tolerate(300),))
+    await start(cluster, taint_eviction=TaintEvictionController)
+    await asyncio.sleep(100)
+    await cluster.client.delete(Node, "n")
+    await asyncio.sleep(100)
+    await cluster.node("n", taints=tainted)
+    for seconds, is_evicted in ((290, False), (20, True)):
+        await asyncio.sleep(seconds)
+        pod = await cluster.client.get(Pod, "web", namespace="default")
+        assert (pod.metadata.deletion_timestamp is not None) == is_evicted
+
+
 async def test_pods_of_a_node_that_is_gone_are_collected(cluster):
     await cluster.node("n")
     await cluster.node("other")
