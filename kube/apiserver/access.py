@@ -160,7 +160,11 @@ class AuthnAuthzStack:
             tasks.start(following, name="authorization configuration")
 
     async def _reload_authentication(self, found: AuthenticationConfiguration) -> None:
-        """Raises ConnectionError if an issuer's keys can't be fetched, so that a typo locks nobody out."""
+        """Switches to a changed authentication configuration.
+
+        If an issuer's keys can't be fetched, this raises ConnectionError and keeps the old configuration. Otherwise a
+        mistyped issuer URL would lock out that issuer's users.
+        """
         from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # lazy import: imports CEL
 
         if found.anonymous != self._authentication.configuration.anonymous:

@@ -51,8 +51,9 @@ class TrialExecutor:
     async def execute(
         self, fault: PlannedFault | None, observe: Observer, *, is_patient: bool, number: int
     ) -> Execution:
-        """Runs a trial, or a baseline run if ``fault`` is None. ``number`` counts the baseline runs, so that
-        each gets different resourceVersions.
+        """Runs the test with ``fault`` injected, or without a fault if it is None.
+
+        ``number`` is the index of a run without a fault. Runs with different indexes get different resourceVersions.
         """
         if fault is None:
             return await self._run_test(None, is_patient=is_patient, number=number, observe=observe)

@@ -54,8 +54,9 @@ class TypedPatcher:
         self._merge = merge
 
     def try_apply(self, old: ApiObject, patch: JsonTree, schema: PatchSchema | None) -> ApiObject | None:
-        """Returns the patched object, or None if the plain implementation is needed. ``schema`` is None for a JSON
-        merge patch.
+        """Returns the patched object, or None if the caller must apply the patch to the object's JSON instead.
+
+        ``schema`` is None for a JSON merge patch.
         """
         try:
             new: ApiObject = self._patch_struct(old, patch, schema, is_root=True)

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from typing import Final
 
 WRITE_TIMEOUT: Final[ContextVar[asyncio.Timeout | None]] = ContextVar("write timeout", default=None)
-"""The server's own timeout for the current write request. It is None if the client has chosen a timeout."""
+"""The default timeout of the current write request, or None if the client has set its own timeout."""
 
 
 @contextmanager
