@@ -83,9 +83,8 @@ _LEAF: Final[dict[str, Any]] = {}
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
-    # List item keys (`i:`, `k:`, `v:`) need a special order. If there are any, they come after the field
-    # names (`f:`).
-    if keys and not keys[-1].startswith("f"):
+    # List items (`i:`, `k:`, `v:`) come after `.` and the field names (`f:`), and have a special order among themselves.
+    if len(keys) > 1 and keys[-2][0] in "ikv":
         keys = sort_in_chunks(keys, _element_sort_key)
     return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}
 
