@@ -106,6 +106,12 @@ def test_another_process_has_the_same_runs(one: Elsewhere) -> None:
     assert one.submit(run_logged, 1).result() == run_logged(1)
 
 
+def test_injected_crashes_log_no_tracebacks(caplog: pytest.LogCaptureFixture) -> None:
+    result = run_batch(range(1, 4))
+    assert any(name.startswith("crash") for name in result.counts)
+    assert [record.getMessage() for record in caplog.records if record.exc_info] == []
+
+
 def test_another_process_has_its_own_hash_seed() -> None:
     hashes = []
     for hash_seed in (1, 2, 1):

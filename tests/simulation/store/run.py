@@ -3,6 +3,7 @@
 """
 
 import asyncio
+import logging
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
@@ -43,7 +44,14 @@ run.
 
 def run_seed(seed: int, log: Callable[[str], None] | None = None, *, judged: bool = True) -> Outcome:
     """Implements ``tests.simulation.outcome.RunSeed``."""
-    return loop.run(_Run(seed, log, judged=judged).main())
+    # The actor runtime would print a traceback for each injected crash. SimulatedMember reports the other errors.
+    logger = logging.getLogger("kube.actors.runtime")
+    level = logger.level
+    logger.setLevel(logging.CRITICAL)
+    try:
+        return loop.run(_Run(seed, log, judged=judged).main())
+    finally:
+        logger.setLevel(level)
 
 
 class _Run:
