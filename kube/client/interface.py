@@ -141,6 +141,8 @@ class ObjectList(Struct, Generic[T], frozen=True, dict=True):
 
     if not TYPE_CHECKING:
         keys = reject_use_as_dict
+        # FastAPI's encoder falls back on `vars(obj)`, and would send that instead of the items.
+        __dict__ = property()
 
 
 class WatchSink(Protocol):

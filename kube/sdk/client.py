@@ -11,6 +11,7 @@ from subprocess import CompletedProcess
 from typing import TYPE_CHECKING, Any, Final, Literal, Self, cast, overload
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
@@ -158,7 +159,7 @@ class Client(ObjectClient):
 
         # IPython looks for this method. It is set on the list, because only the client knows the columns of a
         # custom resource and the cluster's time, and as fields they would affect the equality of lists.
-        vars(listed)["_repr_mimebundle_"] = display
+        force_setattr(listed, "_repr_mimebundle_", display)
         return listed
 
     async def _warn_of_wildcard_namespace(self, namespace: str | None) -> None:

@@ -245,3 +245,20 @@ async def test_the_error_of_json_dumps_names_to_dict_when_it_leaves_a_cluster_or
             json.dumps(await client.get("namespace/default"))
     with pytest.raises(TypeError, match=hint), KubeServer(nodes=0) as server:
         json.dumps(server.client.get("namespace/default"))
+
+
+async def test_the_error_of_json_dumps_names_to_dict_for_a_list_too():
+    with pytest.raises(TypeError, match=re.escape("kube.to_dict(obj)")):
+        async with kube.Cluster(nodes=0) as cluster:
+            json.dumps(await cluster.client.list("namespaces"))
+
+
+async def test_fastapi_rejects_an_object_or_a_list_with_a_hint():
+    from fastapi.encoders import jsonable_encoder  # slow to import
+
+    async with kube.Cluster(nodes=0) as cluster:
+        listed = await cluster.client.list("namespaces")
+    for value in (listed, listed[0]):
+        with pytest.raises(ValueError, match=re.escape("kube.to_dict(obj)")):
+            jsonable_encoder(value)
+    assert len(jsonable_encoder(kube.to_dict(listed))["items"]) == len(listed) > 0

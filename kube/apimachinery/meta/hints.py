@@ -45,16 +45,16 @@ def reject_use_as_dict(obj: object) -> NoReturn:
 
 
 def add_json_hint(error: object) -> None:
-    """Adds a note to ``error`` if the json module raised it for an API object.
+    """Adds a note to ``error`` if the json module raised it for an API object or a list of them.
 
     The json module calls nothing on an object that it rejects, so the note can only be added while the error propagates.
     """
     if isinstance(error, TypeError) and _JSON_HINT not in getattr(error, "__notes__", ()):
         for frame, _ in traceback.walk_tb(error.__traceback__):
-            if frame.f_code.co_qualname == "JSONEncoder.default" and isinstance(
-                frame.f_locals.get("o"), ApiStruct
-            ):
-                error.add_note(_JSON_HINT)
+            if frame.f_code.co_qualname == "JSONEncoder.default":
+                cls = type(frame.f_locals.get("o"))
+                if issubclass(cls, ApiStruct) or getattr(cls, "keys", None) is reject_use_as_dict:
+                    error.add_note(_JSON_HINT)
 
 
 def install_attribute_hints(values: Iterable[Any]) -> None:
