@@ -5,7 +5,7 @@ import inspect
 import signal
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any, Generic
 
@@ -96,10 +96,9 @@ class Controller(Generic[T]):
         self._workers = workers
         self._name = name
 
-    @asynccontextmanager
-    async def running(
+    def running(
         self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None
-    ) -> AsyncIterator[str]:
+    ) -> AbstractAsyncContextManager[str]:
         """Runs the controller for the duration of an ``async with`` block. Raises LookupError if the server
         does not serve one of the kinds.
 
@@ -109,11 +108,18 @@ class Controller(Generic[T]):
         With ``listen``, a host and a port, the controller serves ``/healthz``, ``/readyz`` and ``/metrics`` over
         HTTP, and the block gets that URL. An empty host means all IPv4 addresses, and port 0 a free port.
         """
-        async with AsyncExitStack() as parts:
-            yield (await self._start(parts, client, lease, listen))[1]
+        _require_async_client(client)  # now, because a plain `with` would fail before the block is entered
+
+        @asynccontextmanager
+        async def run_during_block() -> AsyncIterator[str]:
+            async with AsyncExitStack() as parts:
+                yield (await self._start(parts, client, lease, listen))[1]
+
+        return run_during_block()
 
     async def run(self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
         """Runs the controller until the task is cancelled. See ``running`` for the arguments."""
+        _require_async_client(client)
         async with AsyncExitStack() as parts:
             system, _ = await self._start(parts, client, lease, listen)
             await system.wait()
@@ -141,11 +147,6 @@ class Controller(Generic[T]):
         self, parts: AsyncExitStack, client: Client, lease: str, listen: tuple[str, int] | None
     ) -> tuple[ActorSystem, str]:
         """Returns the actor system and the URL of the probes. ``parts`` stops everything."""
-        if not isinstance(client, Client):
-            raise TypeError(
-                f"a controller needs a Client, not {type(client).__name__}. "
-                "In a synchronous test, write: with kube_server.running(controller):"
-            )
         resource = await client.discover(self._kind)
         name = self._name or f"{resource.plural}-controller"
         new_reconciler = partial(
@@ -250,3 +251,11 @@ def _require_async(function: Any) -> None:
         inspect.signature(function).bind("obj", "client")
     except TypeError:
         raise TypeError(f"{function!r} has to take two arguments, the object and a Client") from None
+
+
+def _require_async_client(client: object) -> None:
+    if not isinstance(client, Client):
+        raise TypeError(
+            f"a controller needs a Client, not {type(client).__name__}. "
+            "In a synchronous test, write: with kube_server.running(controller):"
+        )

@@ -262,3 +262,16 @@ async def test_fastapi_rejects_an_object_or_a_list_with_a_hint():
         with pytest.raises(ValueError, match=re.escape("kube.to_dict(obj)")):
             jsonable_encoder(value)
     assert len(jsonable_encoder(kube.to_dict(listed))["items"]) == len(listed) > 0
+
+
+def test_a_controller_in_a_plain_with_block_names_the_servers_method():
+    async def reconcile(*_): ...
+
+    controller = kube.Controller("configmaps", reconcile)
+    hint = re.escape("with kube_server.running(controller)")
+    with (
+        KubeServer(nodes=0) as server,
+        pytest.raises(TypeError, match=hint),
+        controller.running(server.client),
+    ):
+        pass
