@@ -90,6 +90,11 @@ class Generator:
         connection.socket.settimeout(None)  # with a timeout, each read would be two system calls
         self._selector.register(connection.socket, selectors.EVENT_READ, on_data)
 
+    def remove(self, connection: Connection) -> None:
+        self._selector.unregister(connection.socket)
+        self._connections.remove(connection)
+        connection.close()
+
     def poll(self, timeout: float) -> bool:
         """Handle the first data that arrives. Returns False on timeout."""
         ready = self._selector.select(timeout)
@@ -119,7 +124,10 @@ class Generator:
 
 
 class Caller:
-    """A connection with one request in flight at a time. Calls ``on_answer`` with itself when it is free again."""
+    """A connection with one request in flight at a time. Calls ``on_answer`` with itself when it is free again.
+
+    If the server closes the connection while it is idle, the next request opens a new one.
+    """
 
     def __init__(
         self, generator: Generator, endpoint: Endpoint, on_answer: Callable[["Caller"], None]
@@ -127,14 +135,22 @@ class Caller:
         self.connection = Connection(endpoint)
         self.since = 0.0
         """When the current request was due."""
-        self._on_answer = on_answer
+        self._generator, self._endpoint, self._on_answer = generator, endpoint, on_answer
+        self._is_closed = False
         generator.add(self.connection, self._receive)
 
     def send(self, request: bytes, since: float) -> None:
+        if self._is_closed:
+            self.connection, self._is_closed = Connection(self._endpoint), False
+            self._generator.add(self.connection, self._receive)
         self.since = since
         self.connection.send(request)
 
     def _receive(self) -> None:
+        if self.connection.status:  # no response is due, so the server's idle timeout has passed
+            self._generator.remove(self.connection)
+            self._is_closed = True
+            return
         self.connection.receive()
         if self.connection.status:
             self._on_answer(self)
