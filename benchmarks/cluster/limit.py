@@ -41,23 +41,18 @@ def add_options(parser: Parser) -> None:
 
 
 class Running(Connection):
-    """A watch that records when each pod was first seen Running, by pod number."""
+    """A watch that records in ``times`` when each pod was first seen Running, by pod number."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: Endpoint, times: dict[int, float]) -> None:
         super().__init__(endpoint)
-        self.times: dict[int, float] = {}
+        self._times = times
         self._rest = b""
         self.send(endpoint.request("GET", "/api/v1/pods?watch=1&fieldSelector=status.phase%3DRunning"))
 
     def on_body(self, data: bytes) -> None:
         *events, self._rest = (self._rest + data).split(b"\n")
         for found in filter(None, map(NUMBER.search, events)):
-            self.times.setdefault(int(found[1]), time.perf_counter())
-
-    def receive(self) -> None:
-        super().receive()
-        if self.status:
-            raise self.broken("the server ended the watch of running pods")
+            self._times.setdefault(int(found[1]), time.perf_counter())
 
 
 class Load:
@@ -69,18 +64,33 @@ class Load:
         for target in self._targets:
             target.create_namespace()
         self._loop = OpenLoop(generator, first.endpoint, CONNECTIONS)
-        self.running = Running(first.endpoint)
-        generator.add(self.running, self.running.receive)
+        self.running: dict[int, float] = {}
+        self.ended_watches = 0
+        self._watch(first.endpoint)
         self.creates: list[float] = []
         self.gets: list[float] = []
         self._sent = 0
+
+    def _watch(self, endpoint: Endpoint) -> None:
+        """An overloaded server ends a watch that falls behind. The next one begins with all running pods."""
+        watch = Running(endpoint, self.running)
+
+        def receive() -> None:
+            watch.receive()
+            if watch.status:
+                watch.check()
+                self._generator.remove(watch)
+                self.ended_watches += 1
+                self._watch(endpoint)
+
+        self._generator.add(watch, receive)
 
     def due(self, number: int) -> float:
         return self._generator.began + number / self._rate
 
     @property
     def is_done(self) -> bool:
-        return len(self.running.times) == self._pods and not self._loop.unanswered
+        return len(self.running) == self._pods and not self._loop.unanswered
 
     def run_until(self, end: float) -> None:
         while (now := time.perf_counter()) < end and not self.is_done:
@@ -95,14 +105,14 @@ class Load:
         self._loop.send(
             request("POST", target.pods, target.pod(f"pod-{number}")), self.due(number), self.creates
         )
-        if number % 10 == 9 and self.running.times:
-            earlier = next(reversed(self.running.times))
+        if number % 10 == 9 and self.running:
+            earlier = next(reversed(self.running))
             path = f"{self._targets[earlier // PODS_IN_NAMESPACE].pods}/pod-{earlier}"
             self._loop.send(request("GET", path), self.due(number), self.gets)
 
     def starts(self, skipped: int = 0) -> list[float]:
         """Returns the pods' startup latencies in seconds, in the order in which they started."""
-        return [seen - self.due(number) for number, seen in list(self.running.times.items())[skipped:]]
+        return [seen - self.due(number) for number, seen in list(self.running.items())[skipped:]]
 
 
 def follow(report: Report, name: str, load: Load, pid: int) -> None:
@@ -162,6 +172,11 @@ def measure(report: Report, name: str, nodes: int, pods: int, options: Namespace
             megabytes(pid, "VmHWM"),
         )
         changed = len(readiness(cluster.admin).items() - ready.items())
+    if load.ended_watches:
+        report.note(
+            f"{name}: the watch of running pods ended and was restarted ({load.ended_watches} in all), "
+            "so some pods started earlier than the table says."
+        )
     rows = [
         Row("memory without pods", "MB", [empty], chart="Memory"),
         Row("peak of memory", "MB", [peak], 2048, chart="Memory"),

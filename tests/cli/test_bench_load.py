@@ -1,11 +1,16 @@
 """The load generator of the API server's benchmarks."""
 
+import time
+
 import pytest
 
 from benchmarks.apiserver.kubeconfig import endpoint_of
 from benchmarks.apiserver.load import Generator, OpenLoop
+from benchmarks.apiserver.target import Target
+from benchmarks.cluster.limit import Load
 from kube.apiserver.http import connection
 from kube.testing import KubeServer
+from tests.e2e.harness import READY
 
 
 @pytest.mark.long
@@ -21,3 +26,17 @@ def test_a_connection_that_the_server_closed_while_idle_is_opened_again(monkeypa
                 generator.wait()
             generator.wait()  # until the server closes the connection
     assert len(latencies) == 2
+
+
+@pytest.mark.long
+def test_the_limit_benchmark_sees_every_pod_although_its_watch_ends():
+    with KubeServer() as server, Generator() as generator:
+        endpoint = endpoint_of(server.kubeconfig, None, ask=False)
+        load = Load(generator, Target(endpoint, "", scheduler="default-scheduler"), pods=40, rate=40)
+        generator.start_clock()
+        while not load.running:
+            load.run_until(time.perf_counter() + 0.05)
+        server.faults.expire_watches(agent="kube-bench", times=1)
+        load.run_until(time.perf_counter() + READY)
+    assert sorted(load.running) == list(range(40))
+    assert load.ended_watches == 1
