@@ -1,11 +1,11 @@
-"""An LRU cache and memoization decorators, bounded by both entry count and size.
+"""An LRU cache that is bounded by both entry count and size, and memoization decorators built on it.
 
 Use these instead of ``functools.lru_cache``, which limits only the entry count and keeps entries until the
 process exits. Use ``functools.cache`` only for arguments that users don't control, such as the program's own
 types.
 """
 
-from collections import OrderedDict, defaultdict, deque
+from collections import OrderedDict, defaultdict
 from collections.abc import Callable
 from os import getpid
 from threading import Lock
@@ -74,12 +74,8 @@ class LruCache(OrderedDict[K, V]):
         if key in self:
             OrderedDict.__setitem__(self, key, value)
             self.move_to_end(key)
-            return
-        self._bytes += self._weigh(key, value)
-        OrderedDict.__setitem__(self, key, value)
-        while (count := len(self)) > self._size or (self._bytes > self._max_bytes and count > 1):
-            key, value = self.popitem(False)
-            self._bytes -= self._weigh(key, value)
+        else:
+            self._add(key, value, self._weigh(key, value))
 
     def __delitem__(self, key: K) -> None:
         self._bytes -= self._weigh(key, self[key])
@@ -89,30 +85,31 @@ class LruCache(OrderedDict[K, V]):
         super().clear()
         self._bytes = 0
 
+    def _add(self, key: K, value: V, weight: int) -> None:
+        OrderedDict.__setitem__(self, key, value)
+        self._bytes += weight
+        while (count := len(self)) > self._size or (self._bytes > self._max_bytes and count > 1):
+            key, value = self.popitem(False)
+            self._bytes -= self._weigh(key, value)
+
 
 def _create_lock_per_process() -> "defaultdict[int, Lock]":
     """Returns locks by process ID. A forked child would wait forever for a lock that another thread held at the fork."""
     return defaultdict(Lock)
 
 
-class _MemoCache(dict[Any, Any]):
-    """A cache that computes missing values, and evicts the oldest ones first. Only misses take the lock, because a
-    hit is a plain dict lookup.
+class _MemoCache(LruCache[Any, Any]):
+    """An LRU cache that computes missing values. Only misses take the lock, because a hit is a plain dict
+    lookup.
     """
 
-    __slots__ = ("__weakref__", "_bytes", "_compute", "_locks", "_max_bytes", "_size", "_weigh", "_weights")
+    __slots__ = ("_compute", "_locks")
 
     def __init__(
         self, compute: Callable[[Any], Any], size: int, max_bytes: int, weigh: Callable[[Any, Any], int]
     ) -> None:
-        super().__init__()
+        super().__init__(size, max_bytes, weigh)
         self._compute = compute
-        self._size = size
-        self._max_bytes = max_bytes
-        self._weigh = weigh
-        self._bytes = 0
-        self._weights: deque[tuple[Any, int]] = deque()
-        """Each key with its weight, oldest first."""
         self._locks = _create_lock_per_process()
 
     def __missing__(self, key: Any) -> Any:
@@ -121,20 +118,12 @@ class _MemoCache(dict[Any, Any]):
         if weight * _MAX_ENTRY_SIZE_DIVISOR <= self._max_bytes:
             with self._locks[getpid()]:
                 if key not in self:
-                    self[key] = result
-                    self._weights.append((key, weight))
-                    self._bytes += weight
-                    while len(self) > self._size or self._bytes > self._max_bytes:
-                        key, weight = self._weights.popleft()
-                        del self[key]
-                        self._bytes -= weight
+                    self._add(key, result, weight)
         return result
 
     def clear(self) -> None:
         with self._locks[getpid()]:
             super().clear()
-            self._weights.clear()
-            self._bytes = 0
 
 
 def memoize(

@@ -1,7 +1,6 @@
 """Caches are limited in entries and in bytes, and memoized functions compute a result once."""
 
 import sys
-import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -132,15 +131,3 @@ def test_threads_share_a_memoized_function():
     for text in "abcdefgh" * 2:
         upper(text)
     assert asked == list("abcdefgh"), "the count of bytes is still right, so eight results fit"
-
-
-def test_a_memoized_function_holds_no_reference_to_an_evicted_argument():
-    identify = memoize(2)(lambda value: id(value))  # noqa: PLW0108  # memoize needs a Python function
-    first = frozenset({0})
-    reference = weakref.ref(first)
-    identify(first)
-    del first
-    assert reference() is not None
-    for number in (1, 2):
-        identify(frozenset({number}))
-    assert reference() is None

@@ -39,7 +39,6 @@ MADE = 6
 BOUNDED = {
     "kube.client.events.": "what was said of the last 4,096 objects, against repetitions",
     "kube.base.cache.LruCache": "the same: each of these objects has small caches",
-    "kube.base.cache._MemoCache._weights": "one for each result that the cache holds",
     "kube.controllers.garbagecollector.graph.OwnershipGraph.absent": "the last 500",
     "kube.controllers.garbagecollector.graph.ObjectIdentity": "the same",
     "kube.base.cause.Cause": "what led to the changes that a watch cache keeps",
