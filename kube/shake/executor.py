@@ -51,9 +51,9 @@ class TrialExecutor:
     async def execute(
         self, fault: PlannedFault | None, observe: Observer, *, is_patient: bool, number: int
     ) -> Execution:
-        """Runs the test with ``fault`` injected, or without a fault if it is None.
+        """Runs the test once. For a baseline run, ``fault`` is None.
 
-        ``number`` is the index of a run without a fault. Runs with different indexes get different resourceVersions.
+        ``number`` is the index of a baseline run. Runs with different indexes get different resourceVersions.
         """
         if fault is None:
             return await self._run_test(None, is_patient=is_patient, number=number, observe=observe)
