@@ -19,12 +19,14 @@ CHUNK_SIZE: Final = 64 * 1024
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
     """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is relative to."""
     try:
-        number = _first_line_number(log, options, now)
+        lines = log.available_line_range()
+        number = _first_line_number(log, lines, options, now)
         left = options.limit_bytes
         is_new_line = True
         piece = bytearray()
         while True:
-            end = log.available_line_range().stop
+            # Without follow, lines that are written during the request would exceed tailLines.
+            end = log.available_line_range().stop if options.follow else lines.stop
             while number < end and len(piece) < CHUNK_SIZE:
                 line = log.read_line(number)
                 if options.timestamps and is_new_line:
@@ -45,9 +47,8 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
             log.close()
 
 
-def _first_line_number(log: ContainerLog, options: PodLogOptions, now: float) -> int:
+def _first_line_number(log: ContainerLog, lines: range, options: PodLogOptions, now: float) -> int:
     """Returns the number of the first line to read."""
-    lines = log.available_line_range()
     if options.tail_lines is not None:
         lines = lines[max(0, len(lines) - options.tail_lines) :]
     since = 0.0

@@ -58,3 +58,20 @@ async def test_following_ends_with_the_container():
     options = PodLogOptions(follow=True, tail_lines=1)
     pieces = [piece async for piece in read_log(log, options, START)]
     assert pieces == [b"two", b"three\n", b"four\n"]
+
+
+class GrowingLog(Log):
+    """The container writes a line whenever the reader has looked at the log."""
+
+    def available_line_range(self):
+        lines = super().available_line_range()
+        self.later = max(0, self.later - 1)
+        return lines
+
+
+@pytest.mark.parametrize(("tail_lines", "expected"), [(1, b"one\n"), (0, b"")])
+async def test_a_tail_has_no_more_lines_while_the_container_writes(tail_lines, expected):
+    pieces = [
+        piece async for piece in read_log(GrowingLog(later=3), PodLogOptions(tail_lines=tail_lines), START)
+    ]
+    assert b"".join(pieces) == expected
