@@ -1,9 +1,12 @@
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 from objects import meta, selector, template
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
 from kube.api.types.core_v1 import Pod, ReplicationController, ReplicationControllerSpec
+from tests.controllers.conftest import virtual
 
 
 def replica_set(name="web", replicas=3, **spec):
@@ -117,12 +120,17 @@ async def test_a_failure_to_create_is_a_condition_until_it_is_over(running):
     await running.until(over)
 
 
-async def test_available_after_min_ready_seconds_without_another_event(running, clock):
-    await running.client.create(replica_set(replicas=1, min_ready_seconds=1))
-    (pod,) = await running.pods_become(1)
-    await running.ready(pod)
-    await status_becomes(running, "web", ready_replicas=1, available_replicas=0)
-    await status_becomes(running, "web", available_replicas=1)
+@virtual
+async def test_available_after_min_ready_seconds_without_another_event(cluster):
+    cluster.run("replicaset")
+    await cluster.client.create(replica_set(replicas=1, min_ready_seconds=60))
+    (pod,) = await cluster.pods_become(1)
+    await cluster.ready(pod)
+    await status_becomes(cluster, "web", ready_replicas=1, available_replicas=0)
+    await asyncio.sleep(1)  # virtual time, in which the controller handles the event of its own status update
+    cluster.clock.ahead += 60
+    await asyncio.sleep(60)
+    await status_becomes(cluster, "web", available_replicas=1)
 
 
 async def test_a_replication_controller_is_the_same_engine(running):
