@@ -21,6 +21,8 @@ from tests.store.servers import DISTRO, Server, etcd, free_port
 class RealAPIServer(Server):
     """It authorizes by Node and RBAC, and runs no controllers. ``kill`` and ``start`` restart it with its objects."""
 
+    poll_seconds = 0.25  # it starts in seconds, and each poll is a TLS handshake
+
     def __init__(self, program: str, directory: Path, store: Server, *flags: str) -> None:
         port, chance = free_port(), SeededRandom.system()
         self.directory = directory

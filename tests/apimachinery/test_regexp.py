@@ -11,15 +11,13 @@ from kube.base.cache import clear_memoized_caches
 
 
 @pytest.fixture(params=["compiled", "interpreted"])
-def both_ways(request, monkeypatch):
+def compile_pattern(request, monkeypatch):
+    """Returns a function that compiles a pattern without the cache, which could have it from the other way."""
     if request.param == "interpreted":
         monkeypatch.setattr(regexp, "_MAX_LENGTH", 0)
-    clear_memoized_caches()
-    yield
-    clear_memoized_caches()
+    return regexp._compile
 
 
-@pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -35,9 +33,9 @@ def both_ways(request, monkeypatch):
         ("a\\", "trailing backslash at end of expression: ``"),
     ],
 )
-def test_errors(text, message):
+def test_an_invalid_pattern_gets_the_message_of_go(compile_pattern, text, message):
     with pytest.raises(RegexpError) as error:
-        compile_regexp(text)
+        compile_pattern(text)
     assert str(error.value) == f"error parsing regexp: {message}"
 
 
@@ -82,7 +80,6 @@ def test_any_number_of_classes_may_stand_beside_a_unicode_class():
     assert not compiled.matches("".join(reversed(letters)))
 
 
-@pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(
     ("pattern", "text", "found"),
     [
@@ -106,8 +103,8 @@ def test_any_number_of_classes_may_stand_beside_a_unicode_class():
         ("a{01}?", "a{01", ["a{01"]),
     ],
 )
-def test_matches_are_those_of_go(pattern, text, found):
-    compiled = compile_regexp(pattern)
+def test_matches_are_those_of_go(compile_pattern, pattern, text, found):
+    compiled = compile_pattern(pattern)
     assert list(compiled.find_all(text)) == found
     assert compiled.matches(text) == bool(found)
 

@@ -95,12 +95,13 @@ def _parameters():
             is_built_by_users = name not in OPAQUE and name not in SHOWN
             functions = {name: value} if callable(value) and is_built_by_users else {}
             if isinstance(value, type) and (hidden := INTERNAL.get(name, ())) is not ...:
+                stub, summary, _ = entry(module.__name__, name)
                 functions |= {
                     f"{name}.{method}": function
                     for method, function in inspect.getmembers(value, inspect.isfunction)
                     if method not in hidden
                     and (method == "__call__" or not method.startswith("_"))
-                    and is_documented(method, *entry(module.__name__, name)[:2])
+                    and is_documented(method, stub, summary)
                 }
             for owner, function in functions.items():
                 if hasattr(function, "__struct_fields__"):

@@ -30,7 +30,7 @@ def share_a_loop(items: list[pytest.Item], here: Path) -> None:
     they are closed.
     """
     for item in items:
-        if here in item.path.parents and pytest_asyncio.is_async_test(item):
+        if pytest_asyncio.is_async_test(item) and item.path.parts[: len(here.parts)] == here.parts:
             item.add_marker(pytest.mark.asyncio(loop_scope="session"), append=False)
 
 
@@ -83,6 +83,8 @@ def etcd_binary(version: str) -> Path:
 class Server:
     """A process that serves etcd's API at ``endpoint``. Its output goes to a file in its directory."""
 
+    poll_seconds = 0.02
+
     def __init__(self, command: Sequence[str], port: int, directory: Path, *, health: bool = True) -> None:
         self.endpoint = f"127.0.0.1:{port}"
         self._command = list(command)
@@ -116,7 +118,8 @@ class Server:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
+                # With fewer garbage collections, etcd and kube-apiserver need less processor time.
+                env={**os.environ, "PYTHONPATH": str(REPOSITORY), "GOGC": "400"},
             )
 
     def wait(self) -> None:
@@ -126,7 +129,7 @@ class Server:
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.kill()
                 pytest.fail(f"{self._command[0]} does not serve: {self._log.read_text()[-2000:]}")
-            time.sleep(0.02)
+            time.sleep(self.poll_seconds)
 
     def _serves(self) -> bool:
         host, _, port = self.endpoint.rpartition(":")

@@ -16,6 +16,7 @@ NAMESPACES = ("default", "other")
 RUNNING = "running"
 """The label of the pods whose logs and ports are read. No case changes them."""
 NODE = "node-0"
+RESOURCES = ("deployments", "pods")
 CRD = """
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -70,7 +71,8 @@ class World:
         self.kubeconfig = kubeconfig
         self.version = ""
         """The resource version between the creations of the Deployments a and b."""
-        self._seeded = None
+        self._seeded = {}
+        self._current = {}
 
     async def prepare(self):
         await self.admin.apply([manifest("v1", "Namespace", "other"), CRD])
@@ -86,35 +88,44 @@ class World:
             await self.admin.wait_for("pod", RUNNING, "Ready", namespace=namespace, timeout=20)
 
     async def objects(self):
-        """The Deployments and pods that cases may change."""
-        pods = await self.admin.list("pods", label_selector=f"app!={RUNNING}")
-        return [*await self.admin.list("deployments"), *pods]
+        """The Deployments and pods that cases may change, by resource."""
+        return {
+            each: list(await self.admin.list(each, label_selector=f"app!={RUNNING}")) for each in RESOURCES
+        }
 
     async def reset(self):
-        """Each namespace gets the Deployments a, b and c, two pods on a node that does not exist, and one without a node."""
-        if (found := await self.objects()) == self._seeded:
-            return
-        for each in found:
-            if each.metadata.finalizers:
-                await self.admin.patch(each, {"metadata": {"finalizers": None}}, type="merge")
-        for namespace in NAMESPACES:
-            await self.admin.delete_collection("deployments", namespace=namespace)
-            await self.admin.delete_collection(
-                "pods", namespace=namespace, label_selector=f"app!={RUNNING}", grace_period_seconds=0
-            )
+        """Seeds each resource anew if the last case has changed it."""
+        changed = [
+            each for each in RESOURCES if not self._seeded or self._current[each] != self._seeded[each]
+        ]
+        for resource in changed:
+            for each in self._current.get(resource, ()):
+                if each.metadata.finalizers:
+                    await self.admin.patch(each, {"metadata": {"finalizers": None}}, type="merge")
+            for namespace in NAMESPACES:
+                await self.admin.delete_collection(
+                    resource, namespace=namespace, label_selector=f"app!={RUNNING}", grace_period_seconds=0
+                )
+            await (self._seed_pods() if resource == "pods" else self._seed_deployments())
+        if changed:
+            self._seeded = self._current = await self.objects()
+
+    async def _seed_deployments(self):
         for name in "abc":
             for namespace in NAMESPACES:
                 (made,) = await self.admin.apply(deployment(name), namespace=namespace, field_manager="seed")
             if name == "a":
                 self.version = made.metadata.resource_version
+
+    async def _seed_pods(self):
+        """Each namespace gets two pods on a node that does not exist, and one without a node."""
         for namespace in NAMESPACES:
             pods = [pod("a", "absent"), pod("b", "absent"), pod("unbound", "")]
             await self.admin.create_from_manifest(pods, namespace=namespace)
-        self._seeded = await self.objects()
 
     async def outcome(self, call):
         """The result or error of a call, its warnings, and the objects that it has changed, created or deleted."""
-        before = {each.metadata.uid: each for each in self._seeded}
+        before = _by_uid(self._seeded)
         with warnings.catch_warnings(record=True) as warned:
             warnings.simplefilter("always", UserWarning)
             try:
@@ -125,13 +136,18 @@ class World:
                 result = {"raises": "CalledProcessError", "code": error.returncode, "stderr": error.stderr}
             except (TimeoutError, TypeError, ValueError, LookupError, kube.KubeconfigError) as error:
                 result = {"raises": type(error).__name__}
-        after = {each.metadata.uid: each for each in await self.objects()}
+        self._current = await self.objects()
+        after = _by_uid(self._current)
         return {
             "result": result,
             "warnings": [str(each.message) for each in warned if each.category is UserWarning],
             "written": comparable([each for uid, each in after.items() if each != before.get(uid)]),
             "deleted": [repr(each) for uid, each in before.items() if uid not in after],
         }
+
+
+def _by_uid(objects):
+    return {each.metadata.uid: each for resource in RESOURCES for each in objects[resource]}
 
 
 def _manager(entry):

@@ -1,6 +1,6 @@
 """One fixture for every kind of store, so that the tests in this folder hold for all of them.
 
-A server starts when the first test needs it, and serves the rest of the session. Each test has its own keys
+A server starts when the first test needs it, and serves the rest of this folder's tests. Each test has its own keys
 there, and its revisions are relative to the store's revision at its beginning.
 """
 
@@ -50,13 +50,24 @@ class Servers:
         for members in self._running.values():
             for member in members:
                 member.kill()
+        self._running.clear()
+
+
+SERVERS = pytest.StashKey[Servers]()
 
 
 @pytest.fixture(scope="session")
-def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
-    running = Servers(tmp_path_factory.mktemp("servers"))
+def servers(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Servers]:
+    running = pytestconfig.stash[SERVERS] = Servers(tmp_path_factory.mktemp("servers"))
     yield running
     running.close()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
+    """Stops the servers when the worker leaves this folder, because their heartbeats would slow down all later tests."""
+    if nextitem is not None and nextitem.path.parent != item.path.parent and SERVERS in item.config.stash:
+        item.config.stash[SERVERS].close()
 
 
 @dataclass
