@@ -51,7 +51,7 @@ class TrialExecutor:
     async def execute(
         self, fault: PlannedFault | None, observe: Observer, *, is_patient: bool, number: int
     ) -> Execution:
-        """Runs the test once. For a baseline run, ``fault`` is None.
+        """Runs the test once and injects ``fault``. A baseline run has no fault, so it passes None.
 
         ``number`` is the index of a baseline run. Runs with different indexes get different resourceVersions.
         """
