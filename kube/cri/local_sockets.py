@@ -18,9 +18,11 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
     # Use a socket pair instead of a pipe. uvloop closes a pipe's file descriptor twice, and the second close
     # could hit an unrelated file that another thread has just opened.
     own, other = socket.socketpair()
-    reader, writer = await asyncio.open_connection(sock=own)
+    with other:  # closed here only if the next line is cancelled
+        reader, writer = await asyncio.open_connection(sock=own)
+        descriptor = other.detach()
     try:
-        yield reader, other.detach()
+        yield reader, descriptor
     finally:
         writer.close()
 

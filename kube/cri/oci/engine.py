@@ -1,9 +1,10 @@
 """Runs the container engine, crun or runc, inside a node's Linux namespaces."""
 
+import asyncio
 import itertools
 import shutil
 from asyncio.subprocess import DEVNULL, PIPE
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from socket import socket
@@ -11,6 +12,7 @@ from typing import Any, Final
 
 from kube.base.child_process import Process
 from kube.base.processes import kill_group
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import specifications
@@ -19,6 +21,8 @@ from kube.cri.oci.conmon import SEARCH, Conmon, last_output_line
 _ENGINES: Final = ("crun", "runc")
 _ENGINE_STATE_DIR: Final = "/run/oci"
 """The parent of the engines' state directories."""
+_PID_FILE_TIMEOUT: Final = 5.0
+"""How many seconds a cancelled exec waits for an engine that hangs."""
 _REMOVE_CONTAINER_SCRIPT: Final = f"""
 root=/run/roots/${{0##*/}}
 "$@"
@@ -87,26 +91,33 @@ class OciRuntimeCli:
         The ``talk`` callback receives the running process, and must relay its input and output until EOF.
         """
         with self._temporary_exec_dir(container_id, process) as folder:
-            log = folder / "log"
-            running = await self._machine.spawn(
-                *(*self._command, "--log", str(log), "exec", "--process", str(folder / "process.json")),
-                *("--pid-file", str(folder / "pid"), container_id),
-                stdin=stdin,
-                stdout=PIPE,
-                stderr=PIPE,
-            )
-            try:
-                await talk(running)
-                code = await running.wait()
-            except BaseException:
-                await self._kill_process_from_pid_file(folder)
-                with suppress(ProcessLookupError):
-                    kill_group(running.pid)
-                await running.wait()
-                raise
-            if code and (words := _read_if_exists(log)):
-                raise RuntimeServiceError(f"failed to exec in container: {last_output_line(words)}")
-            return code
+            return await _shield_until_started(folder, self._exec(container_id, folder, talk, stdin))
+
+    async def _exec(
+        self, container_id: str, folder: Path, talk: Callable[[Process], Awaitable[None]], stdin: int
+    ) -> int:
+        log = folder / "log"
+        running = await self._machine.spawn(
+            *(*self._command, "--log", str(log), "exec", "--process", str(folder / "process.json")),
+            *("--pid-file", str(folder / "pid"), container_id),
+            stdin=stdin,
+            stdout=PIPE,
+            stderr=PIPE,
+        )
+        try:
+            await talk(running)
+            code = await running.wait()
+        except BaseException:
+            # ``talk`` can fail on the first output, which may come before the PID file.
+            await _wait_for_pid_file(folder, lambda: running.returncode is not None)
+            await self._kill_process_from_pid_file(folder)
+            with suppress(ProcessLookupError):
+                kill_group(running.pid)
+            await running.wait()
+            raise
+        if code and (words := _read_if_exists(log)):
+            raise RuntimeServiceError(f"failed to exec in container: {last_output_line(words)}")
+        return code
 
     async def exec_terminal(
         self,
@@ -119,7 +130,9 @@ class OciRuntimeCli:
         """
         with self._temporary_exec_dir(container_id, process) as folder:
             try:
-                return await self.conmon.exec(container_id, folder, lambda client: talk(client, folder))
+                return await _shield_until_started(
+                    folder, self.conmon.exec(container_id, folder, lambda client: talk(client, folder))
+                )
             except RuntimeServiceError as error:
                 raise RuntimeServiceError(f"failed to exec in container: {error}") from None
             except BaseException:
@@ -143,6 +156,29 @@ class OciRuntimeCli:
         if number := _read_if_exists(folder / "pid").decode():
             with suppress(NodeCommandError):
                 await self._machine.run("kill", "-KILL", number)
+
+
+async def _shield_until_started(folder: Path, run: Coroutine[Any, Any, int]) -> int:
+    """Runs an exec, and delays its cancellation until the engine has written the PID file.
+
+    The engine writes the file only after it has started the process. An exec that is cancelled in between
+    could not find the process to kill it.
+    """
+    async with TaskOwner("exec", on_error=lambda *_: None) as tasks:
+        task = tasks.start(run, name="engine")
+        try:
+            await wait_for_task(task)
+        except asyncio.CancelledError:
+            await _wait_for_pid_file(folder, task.done)
+            raise
+        return task.result()
+
+
+async def _wait_for_pid_file(folder: Path, has_engine_exited: Callable[[], bool]) -> None:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_PID_FILE_TIMEOUT):
+            while not _read_if_exists(folder / "pid") and not has_engine_exited():  # noqa: ASYNC110  # a file has no event to wait for
+                await asyncio.sleep(0.01)
 
 
 def _read_if_exists(path: Path) -> bytes:

@@ -1,6 +1,7 @@
 """Commands with a client, attached clients and ports of real containers."""
 
 import asyncio
+import itertools
 import socket
 
 import pytest
@@ -51,6 +52,13 @@ async def streams(rig):
     await streams.aclose()
 
 
+async def until_sleep_runs(rig, container, expected):
+    """A killed process is still listed until it next gets a core."""
+    async with asyncio.timeout(30):
+        while ("sleep 5000" in await rig.run(container, "ps")) != expected:
+            pass
+
+
 async def test_a_command_gets_the_input_of_its_client(rig, streams):
     container = await rig.container(await rig.sandbox())
     client = Client((b"", b"b\na\n"))
@@ -73,13 +81,52 @@ async def test_the_command_of_a_client_that_leaves_is_killed(rig, streams):
     for is_tty in (False, True):
         client = Client((b"ready", b"!\n"), (b"never", b""), is_tty=is_tty)
         running = asyncio.create_task(
-            streams.exec(container, ("sh", "-c", "echo ready; read line; echo more; sleep 50"), client)
+            streams.exec(container, ("sh", "-c", "echo ready; read line; echo more; sleep 5000"), client)
         )
         await until(lambda client=client: b"more" in client.output)
         running.cancel()
         with pytest.raises(asyncio.CancelledError):
             await running
-        assert "sleep 50" not in await rig.run(container, "ps")
+        await until_sleep_runs(rig, container, False)
+
+
+LATE_PID_FILE = """#!/bin/sh
+for word; do
+    [ "$previous" = --pid-file ] && file=$word word=$word.late
+    shift; set -- "$@" "$word"; previous=$word
+done
+{engine} "$@" &
+until [ -e {gate} ]; do sleep 0.01; done
+mv "$file.late" "$file"
+wait $!
+"""
+"""Runs the engine, and withholds its PID file until the file ``gate`` exists."""
+
+
+@pytest.mark.parametrize("is_tty", [False, True], ids=["pipes", "terminal"])
+async def test_a_command_is_killed_if_its_client_leaves_before_the_engine_reports_its_pid(
+    rig, tmp_path, is_tty
+):
+    from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
+
+    container = await rig.container(await rig.sandbox())
+    name, engine = next(iter(find_installed_oci_runtimes().items()))
+    wrapper, gate = tmp_path / name, tmp_path / "gate"
+    wrapper.write_text(LATE_PID_FILE.format(engine=engine, gate=gate))
+    wrapper.chmod(0o755)
+    slow = OciRuntimeCli(rig.machine, str(wrapper), rig.runtime.containers.folder)
+    slow._numbers = itertools.count(10_000)  # the runtime's own engine counts from 1
+    command = ("sh", "-c", "trap '' HUP; exec sleep 5000")
+    process = rig.runtime.containers.build_exec_spec(container, command, terminal=is_tty)
+    run = slow.exec_terminal if is_tty else slow.exec
+    running = asyncio.create_task(run(container, process, lambda *_: asyncio.Event().wait()))
+    await until_sleep_runs(rig, container, True)
+    running.cancel()
+    await rig.run(container, "true")
+    gate.touch()
+    with pytest.raises(asyncio.CancelledError):
+        await running
+    await until_sleep_runs(rig, container, False)
 
 
 async def test_an_attached_client_talks_with_the_first_process(rig, streams):
