@@ -1,4 +1,4 @@
-"""A running cluster, and every kubectl that is tried on it."""
+"""A running cluster, and a kubectl for it."""
 
 import re
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         assert stop(running) == 0
 
 
-@pytest.fixture(scope="module", params=kubectls())
+@pytest.fixture(scope="module", params=kubectls()[:1])
 def kubectl(
     request: pytest.FixtureRequest, cluster: Running, tmp_path_factory: pytest.TempPathFactory
 ) -> Kubectl:

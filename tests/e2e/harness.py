@@ -99,9 +99,10 @@ def stop(running: Running) -> int:
 
 
 def kubectls() -> list[Any]:
-    """Every kubectl to try: the one that ``KUBE_TEST_KUBECTL`` names, and the installed one."""
+    """The kubectl that ``KUBE_TEST_KUBECTL`` names or that is installed, then that of ``KUBE_TEST_OLD_KUBECTL``."""
     found = {}
-    for path in (os.environ.get("KUBE_TEST_KUBECTL"), shutil.which("kubectl")):
+    current = os.environ.get("KUBE_TEST_KUBECTL") or shutil.which("kubectl")
+    for path in (current, os.environ.get("KUBE_TEST_OLD_KUBECTL")):
         if path and Path(path).exists():
             found[os.path.realpath(path)] = path
     if not found:
@@ -109,6 +110,10 @@ def kubectls() -> list[Any]:
         skip = pytest.mark.skipif(not _is_required("kubectl"), reason=f"kubectl: {NO_KUBECTL}")
         return [pytest.param("", id="none", marks=skip)]
     return [pytest.param(path, id=f"kubectl{number}") for number, path in enumerate(found.values())]
+
+
+with_each_kubectl = pytest.mark.parametrize("kubectl", kubectls(), indirect=True, scope="module")
+"""For the tests of what old versions of kubectl do differently, such as discovery, OpenAPI, eviction and streams."""
 
 
 def first_kubectl() -> str:

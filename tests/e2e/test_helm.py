@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import Kubectl, kubectls, missing
+from tests.e2e.harness import Kubectl, missing
 
 pytestmark = pytest.mark.long
 
@@ -16,8 +16,6 @@ CHART = Path(__file__).with_name("chart")
 KINDS = "all,configmaps,secrets,poddisruptionbudgets,widgets"
 
 Helm = Callable[..., str]
-with_one_kubectl = pytest.mark.parametrize("kubectl", kubectls()[:1], indirect=True, scope="module")
-"""For the tests in which kubectl only reads what Helm has written."""
 
 
 @pytest.fixture
@@ -48,7 +46,6 @@ def left(kubectl: Kubectl, namespace: str) -> set[str]:
     return set(names) - {"configmap/kube-root-ca.crt"}
 
 
-@with_one_kubectl
 @pytest.mark.parametrize("side", ["true", "false"])
 def test_a_release_lives_from_install_to_uninstall(
     kubectl: Kubectl, namespace: str, helm: Helm, side: str
@@ -102,7 +99,6 @@ def test_the_manifests_apply_from_either_side(
     assert left(kubectl, namespace) == set()
 
 
-@with_one_kubectl
 def test_helm_says_that_its_test_is_only_simulated(helm: Helm, tmp_path: Path) -> None:
     chart = tmp_path / "chart"
     (chart / "templates").mkdir(parents=True)

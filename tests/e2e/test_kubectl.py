@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import Kubectl
+from tests.e2e.harness import Kubectl, with_each_kubectl
+
+pytestmark = with_each_kubectl
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"k": "1"}}
 

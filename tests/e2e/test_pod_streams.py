@@ -7,7 +7,9 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.e2e.harness import Kubectl, Running, said, start, stop
+from tests.e2e.harness import Kubectl, Running, said, start, stop, with_each_kubectl
+
+pytestmark = with_each_kubectl
 
 TALKER = """
 apiVersion: v1
