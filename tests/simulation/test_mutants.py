@@ -8,6 +8,7 @@ import pytest
 
 from kube.controllers.initializers import ControllerSettings, controller_factories
 from tests.simulation import cluster_mutants, mutants, store_mutants
+from tests.simulation.cluster.test_seeds import SEEDS
 from tests.simulation.outcome import STORE
 from tests.simulation.seeds import run_batch
 
@@ -47,8 +48,10 @@ def test_a_planted_bug_is_found(mutant: "mutants.Mutant") -> None:
 
 
 @pytest.mark.long
-def test_the_stores_seeds_find_nothing_without_the_bugs() -> None:
-    """cluster/test_seeds.py already runs the cluster's seeds."""
-    seeds = {seed for mutant in store_mutants.MUTANTS for seed in RECORDED[mutant.name]}
-    result = run_batch(sorted(seeds))
+@pytest.mark.parametrize(("simulation", "covered"), [(STORE, 0), ("cluster", SEEDS)])
+def test_the_recorded_seeds_find_nothing_without_the_bugs(simulation: str, covered: int) -> None:
+    """cluster/test_seeds.py already runs the cluster's first seeds."""
+    planted = [mutant for mutant in mutants.MUTANTS if mutant.simulation == simulation]
+    seeds = {seed for mutant in planted for seed in RECORDED[mutant.name] if seed > covered}
+    result = run_batch(sorted(seeds), simulation)
     assert not result.failures, result.failures[0].words

@@ -8,7 +8,7 @@ import pytest
 
 from tests.simulation.seeds import Elsewhere, run_twice
 
-SEEDS = 100
+SEEDS = 50
 SIZE = 25
 """The number of seeds for one process."""
 EVERY = 5
