@@ -33,10 +33,10 @@ if TYPE_CHECKING:
     from kube.base.cause import Cause, CauseFactory
     from kube.base.chance import SeededRandom
     from kube.base.clock import Clock
+    from kube.base.concurrency.tasks import TaskOwner
+    from kube.base.concurrency.timers import Timer
     from kube.base.logging import Logger
     from kube.base.metrics import Metrics
-    from kube.base.tasks import TaskOwner
-    from kube.base.timers import Timer
     from kube.client.cache.lister import LabelMatcher, Lister
     from kube.client.cache.mutation_detector import MutationDetector
     from kube.client.cache.store import IndexFunction
@@ -171,9 +171,9 @@ else:
         "Span": "kube.apimachinery.durations",
         "StepResult": "kube.simulation.scenario.result",
         "Target": "kube.sdk.objects",
-        "TaskOwner": "kube.base.tasks",
+        "TaskOwner": "kube.base.concurrency.tasks",
         "Time": "kube.apimachinery.time",
-        "Timer": "kube.base.timers",
+        "Timer": "kube.base.concurrency.timers",
         "Transport": "kube.client.interface",
         "Tuning": "kube.apiserver.tuning",
         "TypedClient": "kube.client.typed",

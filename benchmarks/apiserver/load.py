@@ -12,7 +12,11 @@ from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
 from benchmarks.harness import BenchmarkError, Report
 from benchmarks.processes import processor_seconds
 from benchmarks.results import percentile
-from kube.base import descriptors
+
+try:
+    from kube.base.process import descriptors
+except ImportError:  # the module's location before release 0.5.0, for --against
+    from kube.base import descriptors
 
 BUSY = 0.85
 """A generator that uses more of a core than this may keep the server waiting."""

@@ -22,9 +22,9 @@ from kube.apiserver.pki import AutoRenewingKeyPair, CertificateAuthority, KeyPai
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
-from kube.base.process_metrics import add_build_info, add_process_metrics
-from kube.base.tasks import TaskOwner
+from kube.base.process.metrics import add_build_info, add_process_metrics
 from kube.client.reviews import DelegatingAuth, replace_invalid_utf8
 from kube.client.typed import TypedClient
 

@@ -23,9 +23,9 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.labels import SelectorError
 from kube.base.aliases import build_renamed_getattr
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.timers import Timer
 from kube.base.logging import USER, get_logger
-from kube.base.timers import Timer
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
 
 

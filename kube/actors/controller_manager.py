@@ -20,9 +20,9 @@ from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import require_non_async_function
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.offload import offload
 from kube.base.logging import USER, get_logger
-from kube.base.offload import offload
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.base.offload import run_in_thread
+from kube.base.concurrency.offload import run_in_thread
 
 TIMEOUT: Final = 5.0
 """The timeout in seconds for evaluating all expressions on one object."""

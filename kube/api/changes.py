@@ -13,7 +13,7 @@ from msgspec.structs import astuple
 from kube.apimachinery.managedfields.elements import COST_PER_ITEM
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, encode_list_key_path_element
 from kube.apimachinery.managedfields.schema import ListSchema, MapSchema, SchemaNode
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCT_METACLASS = type(Struct)

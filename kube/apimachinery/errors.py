@@ -17,7 +17,7 @@ from kube.apimachinery.field import FieldError, aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import Status, StatusCause, StatusDetails
 from kube.apimachinery.version import GroupKind, GroupResource
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.errors import PicklableError
 
 UNAUTHORIZED: Final = "Unauthorized"
@@ -65,7 +65,7 @@ _KNOWN_REASONS: Final = frozenset(
     (*_HTTP_CODE_BY_REASON, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR)
 )
 _COST_PER_ERROR: Final = 50
-"""The estimated CPU time to format one field error, in the units of `kube.base.cost`."""
+"""The estimated CPU time to format one field error, in the units of `kube.base.concurrency.cost`."""
 
 OBJECT_MODIFIED: Final = (
     "the object has been modified; please apply your changes to the latest version and try again"

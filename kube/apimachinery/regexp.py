@@ -20,7 +20,7 @@ from kube.apimachinery.regexp_classes import (
     translate_unicode_classes_to_re2,
 )
 from kube.base.cache import memoize
-from kube.base.cost import LOOP_BUDGET, charge_loop_work_budget
+from kube.base.concurrency.cost import LOOP_BUDGET, charge_loop_work_budget
 
 _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
 """The RE2 memory limits in bytes. The small one is tried first, because RE2's state cache grows to fill

@@ -41,10 +41,10 @@ from kube.apiserver.registry.auth.access_reviews import build_access_review_hand
 from kube.apiserver.registry.auth.escalation import EscalationGuard
 from kube.apiserver.registry.auth.identity_reviews import build_identity_review_handlers
 from kube.base.clock import Clock, get_non_jumping_clock
+from kube.base.concurrency.offload import offload
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
-from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 if TYPE_CHECKING:

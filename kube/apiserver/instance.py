@@ -78,10 +78,10 @@ from kube.apiserver.storage.factory import StorageFactory
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
-from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 from kube.store.kv import Store

@@ -22,7 +22,7 @@ from kube.apiserver.authentication.interface import (
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.storage.interface import StoredEvent
-from kube.base.cost import IS_LENGTHY
+from kube.base.concurrency.cost import IS_LENGTHY
 from kube.client.interface import ObjectList, Request, WatchHandle, WatchSink
 
 _BINARY_NAME_BY_USER: Final = {

@@ -28,7 +28,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, Selection, StoredObjectVersion
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.apiserver.http.messages import Handler
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import SystemClock
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.errors import PicklableError
-from kube.base.tasks import TaskOwner, wait_for_task
 
 _HANDSHAKE_SECONDS: Final = 10.0
 _TLS_SHUTDOWN_SECONDS: Final = 0.5

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from kube.api.helpers.api_services import is_api_service_available
 from kube.apiserver.storage.interface import Storage
 from kube.base.metrics import Metrics, Reading
-from kube.base.process_metrics import add_build_info, add_process_metrics
+from kube.base.process.metrics import add_build_info, add_process_metrics
 
 
 def add_server_metrics(

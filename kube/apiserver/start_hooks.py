@@ -19,8 +19,8 @@ from kube.apiserver.storage.errors import StorageError
 from kube.base.backoff import Backoff
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)

@@ -12,10 +12,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-from kube.base import descriptors
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
+from kube.base.process import descriptors
 
 ONE_ITERATION_SECONDS: Final = 1e-6
 """A sleep this short lets the event loop handle pending socket events once."""

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
-from kube.base.cost import TooSlowForLoopError, charge_loop_work_budget, remaining_work_budget
+from kube.base.concurrency.cost import TooSlowForLoopError, charge_loop_work_budget, remaining_work_budget
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
 from kube.cel.errors import CompileError, CompileIssue, CostExceeded, EvaluationError, build_compile_error
@@ -26,7 +26,7 @@ from kube.cel.validators import validate_literals
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILE_COST_PER_CHARACTER: Final = 50
-"""The estimated time to compile one character of a CEL expression, in units of 0.1 µs (see `kube.base.cost`)."""
+"""The estimated time to compile one character of a CEL expression, in the units of `kube.base.concurrency.cost`."""
 
 
 def _group_by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
@@ -66,7 +66,8 @@ class Program:
         """Returns the value and its cost. Raises EvaluationError, or CostExceeded if the budget is too small.
 
         The variables are JSON values, which are neither copied nor modified. When called through
-        `kube.base.offload`, a slow evaluation raises TooSlowForLoopError, so that it is rerun in a thread.
+        `kube.base.concurrency.offload`, a slow evaluation raises TooSlowForLoopError, so that it is rerun
+        in a thread.
         """
         short = remaining_work_budget()
         if short is None:

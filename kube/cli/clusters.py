@@ -19,7 +19,7 @@ from typing import Any, Final
 import click
 
 from kube.base.private_files import overwrite_owner_only_file
-from kube.base.processes import has_process_exited, unique_process_id
+from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.base.table import format_table
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option

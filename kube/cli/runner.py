@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from kube.actors.runtime.errors import RestartIntensityError, StopTimeoutError, UnrecoverableError
-from kube.base import descriptors
+from kube.base.process import descriptors
 from kube.cli.errors import CommandError
 from kube.cli.heap import trim_heap_periodically
 

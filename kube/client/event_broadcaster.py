@@ -16,12 +16,12 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
-from kube.base.cost import items_per_time_slice
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import items_per_time_slice
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 from kube.client.events import (
     EVENT_TYPES,

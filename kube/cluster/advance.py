@@ -16,7 +16,7 @@ from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import LoggedRequest
 from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClock
-from kube.base.offload import has_pending_thread_calls
+from kube.base.concurrency.offload import has_pending_thread_calls
 from kube.cluster.config import RUNTIMES, ClusterConfig
 
 IDLE_ITERATIONS: Final = 12

@@ -30,10 +30,10 @@ from kube.apiserver.request_log import RequestLog
 from kube.base.cache import clear_memoized_caches
 from kube.base.chance import SeededRandom
 from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
+from kube.base.concurrency.offload import import_in_thread
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
-from kube.base.offload import import_in_thread
 from kube.base.on_demand import LazyModule, LazyObject
-from kube.base.tasks import TaskOwner
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer

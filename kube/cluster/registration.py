@@ -11,7 +11,7 @@ from kube.apiserver.coordination.control_planes import ControlPlaneRegistration,
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.processes import unique_process_id
+from kube.base.process.pids import unique_process_id
 from kube.cluster.config import ClusterConfig
 from kube.kubelet.config import KubeletConfig, parse_generated_node_number
 from kube.store.kv import Store, prefix_end

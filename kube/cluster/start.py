@@ -11,8 +11,8 @@ from typing import Any, Final
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.obstacles import Concerns, FailureTrackingBackend
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, wait_for_task
 
 STARTUP_TIMEOUT_SECONDS: Final = 60.0
 """The timeout for cluster startup."""

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.api.resources import ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, TypeChecking, ValidatingAdmissionPolicy
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.base.cost import import_off_loop
+from kube.base.concurrency.cost import import_off_loop
 from kube.controllers.framework.interface import Environment, Result, Watch
 
 

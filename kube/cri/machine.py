@@ -21,7 +21,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any, Final
 
-from kube.base.child_process import Process, start_process
+from kube.base.process.child import Process, start_process
 from kube.cri import machine_init
 from kube.cri.host import cgroups
 from kube.cri.host.programs import get_executable_search_path

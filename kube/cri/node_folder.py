@@ -6,7 +6,7 @@ from pathlib import Path
 from tempfile import gettempdir, mkdtemp
 from typing import Final
 
-from kube.base.processes import has_process_exited, unique_process_id
+from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.cri.machine import INIT_SOCKET_NAME, remove_leftover_node_cgroups
 
 _PREFIX: Final = "kube-nodes-"

@@ -10,8 +10,8 @@ from functools import partial
 from socket import socket
 from typing import Final, NamedTuple
 
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import write_and_drain, write_eof
-from kube.base.tasks import TaskOwner
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_connection_from_this_process
 

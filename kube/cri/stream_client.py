@@ -14,9 +14,9 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.streams import write_and_drain
-from kube.base.tasks import TaskOwner, wait_for_task
 from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal

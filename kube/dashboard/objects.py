@@ -15,8 +15,8 @@ from kube.apimachinery.errors import ApiError, generic_server_response
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml.writer import write
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS_TABLE_PATH: Final = "/secrets"

@@ -7,9 +7,9 @@ from contextlib import suppress
 from typing import Any, Final, Protocol
 
 from kube.base.acceptor import ConnectionAcceptor
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.streams import write_and_drain
-from kube.base.tasks import TaskOwner
 
 Address = tuple[str, int]
 Listen = Callable[[socket.SocketKind], Awaitable[Sequence[socket.socket]]]

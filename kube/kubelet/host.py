@@ -5,8 +5,8 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Protocol
 
 from kube.api.types.core_v1 import Pod
+from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger
-from kube.base.timers import Timer, TimerScheduler
 
 BackgroundRunner = Callable[[Coroutine[Any, Any, None], str], None]
 """Runs a coroutine in a named background task, and syncs the pod again when the task finishes."""

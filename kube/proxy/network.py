@@ -3,7 +3,7 @@
 import socket
 from typing import Any, Protocol
 
-from kube.base.child_process import Process, start_process
+from kube.base.process.child import Process, start_process
 
 
 class SocketFactory(Protocol):

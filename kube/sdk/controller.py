@@ -24,9 +24,9 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.server import ListenError
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import get_checkpoint_scheduler
+from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.logging import USER, get_logger
-from kube.base.process_metrics import add_process_metrics
+from kube.base.process.metrics import add_process_metrics
 from kube.client.errors import KubeconfigError
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport

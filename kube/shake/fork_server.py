@@ -23,8 +23,8 @@ import uvloop
 from msgspec.structs import replace
 
 from kube.base import logging
-from kube.base.processes import descendants, kill_all
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.pids import descendants, kill_all
 from kube.shake.core.capacity import ResourceUsage
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer

@@ -19,11 +19,11 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import WRITES
-from kube.base.child_process import Process, start_process
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import USER
-from kube.base.processes import descendants, kill_all, kill_group
-from kube.base.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import Process, start_process
+from kube.base.process.pids import descendants, kill_all, kill_group
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import CopyingTransport

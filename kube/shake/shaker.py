@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from msgspec.structs import replace
 
 from kube.apimachinery.config_files import suggest_name
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.cluster import Cluster
 from kube.sdk.client import Client
 from kube.shake import manifests

@@ -13,8 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kube.base.child_process import Process, start_process
 from kube.base.logging import ROOT
+from kube.base.process.child import Process, start_process
 from kube.shake.core.capacity import CapacityEstimator
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer

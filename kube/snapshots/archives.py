@@ -14,7 +14,7 @@ from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Any, Final
 
 from kube.base import text as texts
-from kube.base.memory import get_memory_limit_bytes
+from kube.base.process.memory import get_memory_limit_bytes
 from kube.store.kv import KeyValue
 
 _SUFFIXES: Final = (".json", ".yaml", ".yml")

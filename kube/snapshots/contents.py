@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kube.apimachinery import serializer
 from kube.apiserver.bootstrap import master_leases
-from kube.base.memory import get_memory_limit_bytes
+from kube.base.process.memory import get_memory_limit_bytes
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot

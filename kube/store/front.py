@@ -15,8 +15,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import (

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 import msgspec
 
 from kube.base.clock import Clock
-from kube.base.cost import items_per_time_slice
+from kube.base.concurrency.cost import items_per_time_slice
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import DiskFullError, StoreError

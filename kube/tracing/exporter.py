@@ -11,9 +11,9 @@ from typing import Final
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.cache import estimate_size_bytes
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner, wait_for_task
 from kube.tracing.otlp import encode_export_request
 from kube.tracing.receivers import ExportError, Receiver
 from kube.tracing.tracer import Span

@@ -16,8 +16,8 @@ from kube.api.helpers.resource_names import CPU
 from kube.api.helpers.resources import to_quantities
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 from kube.client.typed import TypedClient
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import describe_plugin_error
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
 PRESET_NODE_NAME_MESSAGE: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
 _COST_PER_NODE: Final = 120
-"""The cost of explaining one node, in ``kube.base.cost`` units."""
+"""The cost of explaining one node, in ``kube.base.concurrency.cost`` units."""
 _INSUFFICIENT_REASON_PREFIX: Final = "Insufficient "
 _HISTORY_LOST_NOTE: Final = (
     "The server no longer has the state in which the pod got its node, so {} one is shown."

@@ -11,7 +11,7 @@ from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.volumes import SELECTED_NODE
 from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.apimachinery.errors import ApiError
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient

@@ -12,8 +12,8 @@ from kube.apimachinery.errors import already_exists, conflict, forbidden, intern
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS
-from kube.base.cost import SLICE
+from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
+from kube.base.concurrency.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
 from tests.clock import FakeClock
 

@@ -28,7 +28,7 @@ from kube.apiserver.storage.factory import StorageFactory
 from kube.apiserver.storage.interface import ListResult, StoredEvent
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.clock import FakeClock

@@ -12,7 +12,7 @@ from unittest.mock import patch
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.base.clock import LoopClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.cluster import Cluster
 
 USERS = {

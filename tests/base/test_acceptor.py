@@ -14,7 +14,7 @@ from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.chance import SeededRandom
-from kube.base.descriptors import are_file_descriptors_scarce
+from kube.base.process.descriptors import are_file_descriptors_scarce
 
 AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
 PAIR = AUTHORITY.issue_server_cert(time.time(), ["127.0.0.1"])

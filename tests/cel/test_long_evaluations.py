@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube.base.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
-from kube.base.offload import offload
+from kube.base.concurrency.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
+from kube.base.concurrency.offload import offload
 from kube.cel.environment import Environment
 from kube.cel.errors import CostExceeded
 from kube.cel.types import DYN

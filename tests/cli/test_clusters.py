@@ -21,7 +21,7 @@ import pytest
 
 from kube import Client
 from kube.api.types.core_v1 import Namespace
-from kube.base.processes import unique_process_id
+from kube.base.process.pids import unique_process_id
 from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig

@@ -10,8 +10,8 @@ from kube.api.types.core_v1 import Event, EventSource, Node, ObjectReference, Po
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import SLICE
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import SLICE
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
 from kube.client.event_broadcaster import (

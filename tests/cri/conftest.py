@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
-from kube.base.timers import TimerScheduler
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import TimerScheduler
 from kube.cri.interface import CONTAINER_TYPE, RESTART_POLICY, ContainerConfig, PodSandboxConfig
 from kube.cri.simulated.behaviour import PREFIX
 from kube.cri.simulated.images import SimulatedImages

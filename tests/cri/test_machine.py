@@ -13,7 +13,7 @@ import pytest
 if sys.platform != "linux":
     pytest.skip("only Linux has namespaces", allow_module_level=True)
 
-from kube.base.processes import unique_process_id
+from kube.base.process.pids import unique_process_id
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.node_folder import NodeDirectoryRoot
 from tests.cri.leftovers import groups

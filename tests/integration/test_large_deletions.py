@@ -9,9 +9,9 @@ import pytest
 from kube.api.types.core_v1 import ConfigMap, Container, Namespace, Pod, PodSpec
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.clock import LoopClock
-from kube.base.cost import SLICE
+from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
+from kube.base.concurrency.cost import SLICE
 from kube.client.typed import TypedClient
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import run

@@ -19,7 +19,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.wire.pages import SingleRequestHTTPProtocol, error_page
 from kube.cri.relay import TCPProxy
 from kube.dns.server import DnsServer

@@ -19,7 +19,7 @@ from kube.api.types.core_v1 import Namespace, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
-from kube.base.tasks import wait_for_task
+from kube.base.concurrency.tasks import wait_for_task
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.dns.index import ClusterDNSIndex

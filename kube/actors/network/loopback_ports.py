@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import RuntimeServiceError
 from kube.proxy.endpoints import Address
 from kube.proxy.userspace.balancer import Frontend

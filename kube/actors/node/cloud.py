@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Node
 from kube.autoscaler.provider import UpcomingNode, build_template_node
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup, find_node_group

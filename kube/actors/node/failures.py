@@ -8,7 +8,7 @@ from typing import NamedTuple, get_args
 from kube.actors.node.machine import KubeletNode, SimulatedNode
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 

@@ -18,9 +18,9 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
+from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger
 from kube.base.on_demand import LazyModule
-from kube.base.timers import Timer, TimerScheduler
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient

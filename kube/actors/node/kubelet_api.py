@@ -33,8 +33,8 @@ from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics, Reading
-from kube.base.tasks import TaskOwner
 from kube.base.wire import pem
 from kube.client.certificates import (
     SERVING,

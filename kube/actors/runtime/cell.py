@@ -25,9 +25,9 @@ from kube.actors.runtime.turns import MessageDispatcher
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
+from kube.base.concurrency.timers import Timer
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
-from kube.base.timers import Timer
 
 C = TypeVar("C")
 

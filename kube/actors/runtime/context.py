@@ -13,9 +13,9 @@ from kube.actors.runtime.supervision import Restart
 from kube.actors.runtime.system import ActorSystem
 from kube.base.cause import Cause
 from kube.base.chance import SeededRandom
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import Timer
 from kube.base.logging import Logger, get_logger
-from kube.base.tasks import TaskOwner
-from kube.base.timers import Timer
 
 M = TypeVar("M")
 C = TypeVar("C")

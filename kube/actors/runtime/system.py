@@ -16,11 +16,11 @@ from kube.base.aliases import accept_chance_as_rng
 from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import get_checkpoint_scheduler
 from kube.base.clock import Clock, SystemClock, get_time_function_for_metrics
+from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import TimerScheduler
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner
-from kube.base.timers import TimerScheduler
 
 STOP_TIMEOUT: Final = 2.0
 

@@ -17,7 +17,7 @@ from kube.actors.runtime.errors import ActorFailedError
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import OVERFLOW_MARKER, Mailbox
 from kube.base.cause import CURRENT, Cause
-from kube.base.cost import SLICE
+from kube.base.concurrency.cost import SLICE
 from kube.base.logging import get_logger
 
 MAX_MESSAGES_PER_TURN: Final = 256

@@ -24,7 +24,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import Cause
-from kube.base.timers import Timer
+from kube.base.concurrency.timers import Timer
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.event_broadcaster import EventBroadcaster, SourceEventRecorder

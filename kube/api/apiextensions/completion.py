@@ -13,7 +13,7 @@ from kube.api.apiextensions.schema import StructuralSchema
 from kube.apimachinery.errors import request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.json.text import JsonTree
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _ABSENT: Final = object()
 _JSON_CONTAINER_TYPES: Final = (dict, list)

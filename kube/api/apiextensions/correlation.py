@@ -10,7 +10,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_json_equal
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 NEVER_RATCHETED: Final = ("kind", "apiVersion")

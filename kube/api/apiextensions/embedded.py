@@ -19,10 +19,10 @@ from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import STRICT, DecodeError, decode, decode_strict, encode
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _COST_PER_FIELD: Final = 30
-"""The cost of processing one schema field, in `kube.base.cost` units."""
+"""The cost of processing one schema field, in `kube.base.concurrency.cost` units."""
 
 
 def has_embedded_resource(schema: JSONSchemaProps) -> bool:

@@ -35,7 +35,7 @@ from kube.apimachinery.serializer import (
     encode,
     is_json_equal,
 )
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 _GO_MAP_TYPE_NAME: Final = "map[string]interface {}"

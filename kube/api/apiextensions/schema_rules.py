@@ -15,7 +15,7 @@ from kube.api.apiextensions.structural import validate_structural
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import NO_RAW
-from kube.base.cost import import_off_loop
+from kube.base.concurrency.cost import import_off_loop
 
 _EMPTY: Final = JSONSchemaProps()
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")

@@ -14,7 +14,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW
 from kube.apimachinery.regexp import RegexpError, compile_regexp
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 Level = Literal["root", "item", "field"]
 
@@ -40,7 +40,7 @@ word in "must be <word> to be structural".
 """
 
 _COST_PER_SCHEMA: Final = 150
-"""The cost of all CRD checks on one subschema, in `kube.base.cost` units."""
+"""The cost of all CRD checks on one subschema, in `kube.base.concurrency.cost` units."""
 
 
 def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:

@@ -16,7 +16,7 @@ from kube.apimachinery import field
 from kube.apimachinery.gofmt import format_number, quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_json_equal
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)

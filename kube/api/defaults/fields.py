@@ -17,10 +17,10 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _COST_PER_ITEM: Final = 20
-"""The cost of defaulting one list item, excluding nested items, in `kube.base.cost` units."""
+"""The cost of defaulting one list item, excluding nested items, in `kube.base.concurrency.cost` units."""
 
 Default = Callable[[Any], Any]
 """A defaulting function. It returns the same object if nothing is missing."""

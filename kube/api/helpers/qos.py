@@ -12,14 +12,14 @@ from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.core_v1 import Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize, memoize_recent_calls
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 GUARANTEED: Final = "Guaranteed"
 BURSTABLE: Final = "Burstable"
 BEST_EFFORT: Final = "BestEffort"
 
 _COST_PER_CONTAINER: Final = 20
-"""The estimated CPU time to process one container, in the units of `kube.base.cost`."""
+"""The estimated CPU time to process one container, in the units of `kube.base.concurrency.cost`."""
 
 
 def get_pod_qos_class(pod: Pod) -> str:

@@ -20,7 +20,7 @@ from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, DecodeError, DecodeResult, decode, decode_strict, encode
-from kube.base.cost import sort_in_chunks
+from kube.base.concurrency.cost import sort_in_chunks
 from kube.base.on_demand import cached_property
 
 StructType = type[Struct]

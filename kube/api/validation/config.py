@@ -14,12 +14,12 @@ from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 MAX_SIZE: Final = 1024 * 1024
 """The maximum total size of all values, in bytes."""
 _COST_PER_KEY: Final = 20
-"""The estimated CPU time to validate one key, in the units of `kube.base.cost`."""
+"""The estimated CPU time to validate one key, in the units of `kube.base.concurrency.cost`."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
 _JSON_KEY_BY_SECRET_TYPE: Final = {

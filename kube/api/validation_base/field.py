@@ -18,13 +18,13 @@ from kube.api.validation_base.internal_form import prepare_value_for_error_messa
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, GoNamedString, Path
 from kube.apimachinery.names import exceeds_utf8_byte_limit
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
 COST_PER_ITEM: Final = 100
-"""The estimated CPU time to validate one list item or map entry, in the units of `kube.base.cost`."""
+"""The estimated CPU time to validate one list item or map entry, in the units of `kube.base.concurrency.cost`."""
 NEGATIVE: Final = "must be greater than or equal to 0"
 
 

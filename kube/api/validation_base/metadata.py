@@ -15,7 +15,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apimachinery.names import NameCheck
 from kube.base.cache import memoize, memoize_recent_calls
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 TOTAL_ANNOTATIONS_SIZE: Final = 256 * 1024
 """The maximum total size of all keys and values, in bytes."""

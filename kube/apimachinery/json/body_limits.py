@@ -16,7 +16,7 @@ import msgspec
 
 from kube.apimachinery.errors import ApiError, bad_request, request_entity_too_large
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, require_float64_range
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 MAX_BYTES: Final = 3 * 1024 * 1024
 """The maximum body size, as in Kubernetes."""

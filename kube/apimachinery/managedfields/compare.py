@@ -14,7 +14,7 @@ from kube.apimachinery.managedfields.elements import (
 )
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path
 from kube.apimachinery.managedfields.schema import DEDUCED, ListSchema, MapSchema, SchemaNode
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 
 class FieldSetComparison(msgspec.Struct, frozen=True):

@@ -7,7 +7,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import format_path, path_sort_key
 from kube.apimachinery.managedfields.updater import Conflict, FieldManagerIdentity
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
-from kube.base.cost import sort_in_chunks
+from kube.base.concurrency.cost import sort_in_chunks
 
 
 def build_apply_conflict_error(conflicts: Sequence[Conflict]) -> ApiError:

@@ -11,7 +11,7 @@ from kube.apimachinery.patch.json_patch import json_values_equal
 from kube.apimachinery.serializer import encode
 
 COST_PER_ITEM: Final = 10
-"""The estimated CPU time to visit one map entry or list item, in the units of `kube.base.cost`."""
+"""The estimated CPU time to visit one map entry or list item, in the units of `kube.base.concurrency.cost`."""
 
 
 class AbsentSentinel:

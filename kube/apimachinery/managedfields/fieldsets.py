@@ -16,7 +16,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.serializer import encode
 from kube.base.cache import memoize
-from kube.base.cost import charge_loop_work_budget, sort_in_chunks
+from kube.base.concurrency.cost import charge_loop_work_budget, sort_in_chunks
 
 Path = tuple[str, ...]
 FieldSet = frozenset[Path]

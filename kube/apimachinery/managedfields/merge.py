@@ -19,7 +19,7 @@ from kube.apimachinery.managedfields.elements import (
 )
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apimachinery.managedfields.schema import DEDUCED, ListSchema, MapSchema, SchemaNode
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 
 def merge_applied_into_live(node: SchemaNode, live: JsonTree, applied: JsonTree) -> JsonTree:

@@ -12,7 +12,7 @@ from kube.apimachinery.managedfields.fieldsets import EMPTY, FieldSet, Path
 from kube.apimachinery.managedfields.merge import FieldTrie, merge_applied_into_live, remove_fields
 from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.base.cache import memoize
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 Filter = Callable[[FieldSet], FieldSet]
 """Drops the fields that a write can't change, such as the status in an update of the main resource."""

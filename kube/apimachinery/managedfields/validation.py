@@ -15,7 +15,7 @@ from kube.apimachinery.managedfields.elements import (
 )
 from kube.apimachinery.managedfields.fieldsets import Path, format_path
 from kube.apimachinery.managedfields.schema import STRING, ListSchema, MapSchema, Scalar, SchemaNode
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 
 def find_schema_errors(node: SchemaNode, tree: JsonTree) -> list[str]:

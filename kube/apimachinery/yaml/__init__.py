@@ -4,7 +4,7 @@ PyYAML is imported on first use, because the import takes 10 ms and most program
 """
 
 from kube.apimachinery.yaml.errors import YamlError
-from kube.base.cost import import_off_loop
+from kube.base.concurrency.cost import import_off_loop
 
 __all__ = ["YamlError", "duplicate_key_warnings", "yaml_to_json"]
 

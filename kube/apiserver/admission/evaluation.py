@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import field
 from kube.apiserver.authorization.interface import retry_while_authorization_pending
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 from kube.cel.errors import EvaluationError
 
 if TYPE_CHECKING:

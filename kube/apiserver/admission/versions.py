@@ -23,8 +23,8 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.store import find_store
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 from kube.base.on_demand import cached_property
 
 

@@ -13,8 +13,8 @@ from kube.apiserver.registry.api_services import Outcome
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.services import ObjectLookup, list_service_slices, ready_endpoints
 from kube.apiserver.webhook.target import WebhookResponse
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 
 CHECKS_PASSED_CONDITION: Final = ("True", "Passed", "all checks passed")
 

@@ -23,9 +23,9 @@ from kube.apiserver.storage.resume import restart_watch
 from kube.apiserver.webhook.services import ObjectLookup
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule, cached_property
-from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from kube.apiserver.storage.resume import restart_watch
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 if TYPE_CHECKING:

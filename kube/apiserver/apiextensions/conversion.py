@@ -31,9 +31,9 @@ from kube.apiserver.storage.interface import (
     WatchOptions,
 )
 from kube.base.byte_limit import QueueByteLimitTracker
-from kube.base.cost import IS_LENGTHY
-from kube.base.offload import offload
-from kube.base.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.cost import IS_LENGTHY
+from kube.base.concurrency.offload import offload
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 
 MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of events per watch that may be queued for conversion."""

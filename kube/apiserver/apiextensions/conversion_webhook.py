@@ -25,8 +25,8 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import VERSIONS
 from kube.apiserver.webhook.target import target_from_config
 from kube.base.chance import SeededRandom
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 
 WEBHOOK_TIMEOUT_SECONDS: Final = 30.0
 _TIMEOUT_QUERY: Final = "?timeout=30s"

@@ -31,7 +31,7 @@ from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import Storage
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 
 
 class StorageFactory(Protocol):

@@ -7,7 +7,7 @@ import msgspec
 from msgspec import Raw
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 _RAW_OBJECT_DECODER: Final = msgspec.json.Decoder(dict[str, Raw])
 _RAW_ARRAY_DECODER: Final = msgspec.json.Decoder(list[Raw] | None)

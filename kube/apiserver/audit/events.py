@@ -38,9 +38,9 @@ from kube.apiserver.audit.policy import (
 from kube.apiserver.authorization.interface import Attributes, AuthorizationPendingError, Authorizer, Decision
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.base.clock import Clock
+from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
 from kube.client.interface import Patch
 
 _DECISION_ANNOTATION: Final = "authorization.k8s.io/decision"

@@ -12,8 +12,8 @@ from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, wait_for_task
 
 MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of queued events. Further events are dropped and an error is logged."""

@@ -10,7 +10,7 @@ from kube.apimachinery.watch import AnyWatchEvent
 from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole, RbacPolicy
 from kube.apiserver.storage.resume import restart_watch
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, Transport, WatchHandle
 
 RESOURCES: Final = ("clusterroles", "clusterrolebindings", "roles", "rolebindings")

@@ -13,7 +13,7 @@ from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_dupli
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.registry.context import Context
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.client.interface import Patch, RequestOptions
 
 APPLY_PATCH: Final = "application/apply-patch+yaml"

@@ -20,7 +20,7 @@ from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace
 from kube.apiserver.storage.interface import StoredObjectVersion
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 from kube.client.interface import Patch
 
 

@@ -15,7 +15,7 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.store import find_store
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 
 T = TypeVar("T")
 

@@ -40,7 +40,7 @@ from kube.apiserver.registry.given_lists import (
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.reset_fields import keep_all_fields, reset_fields_filter
 from kube.base.cache import memoize
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 _REMEMBERED_OBJECTS: Final = 4

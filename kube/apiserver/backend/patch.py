@@ -33,7 +33,7 @@ from kube.apiserver.registry.errors import (
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.apiserver.storage.interface import StoredObjectVersion
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.client.interface import Patch
 
 JSON_PATCH: Final = "application/json-patch+json"

@@ -34,8 +34,8 @@ from kube.apiserver.storage.interface import (
     StoredEvent,
     StoredObjectVersion,
 )
-from kube.base.checkpoints import iter_batches_with_checkpoints
-from kube.base.offload import offload
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.offload import offload
 from kube.base.on_demand import LazyModule, cached_property
 
 if TYPE_CHECKING:

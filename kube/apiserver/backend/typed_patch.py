@@ -27,7 +27,7 @@ from kube.apimachinery.patch.strategic import (
 )
 from kube.apimachinery.serializer import DecodeError, decode_strict, encode
 from kube.apiserver.registry.given_lists import may_have_explicit_empty_list
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 Merge = Callable[[JsonTree, JsonTree, PatchSchema | None], bytes]
 """Takes a document, a patch and the schema of a strategic merge patch, and returns the JSON of the result."""

@@ -34,9 +34,9 @@ from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import TimerScheduler
 from kube.base.on_demand import LazyModule
-from kube.base.tasks import TaskOwner
-from kube.base.timers import TimerScheduler
 from kube.client.interface import Request, WatchHandle
 
 if TYPE_CHECKING:

@@ -36,7 +36,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import OptimisticKeyUpdate
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8

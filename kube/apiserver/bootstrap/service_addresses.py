@@ -33,11 +33,11 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
 from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
-from kube.base.timers import Timer, TimerScheduler
 from kube.client.events import WARNING, EventNameGenerator, build_object_reference
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError

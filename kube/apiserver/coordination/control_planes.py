@@ -15,7 +15,7 @@ from msgspec import Struct
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.clock import Clock
-from kube.base.processes import has_process_exited
+from kube.base.process.pids import has_process_exited
 from kube.store.errors import CorruptError, LeaseNotFoundError, NoSpaceError
 from kube.store.kv import KeyValue, Store, prefix_end
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import Final
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.store.errors import LeaseNotFoundError, NoSpaceError, StoreError
 from kube.store.kv import Store
 

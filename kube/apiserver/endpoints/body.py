@@ -32,8 +32,8 @@ from kube.apiserver.registry.errors import (
     split_api_version,
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 from kube.client.interface import Patch
 
 MAX_YAML_BYTES_ON_LOOP: Final = 4 * 1024

@@ -21,9 +21,9 @@ from kube.apimachinery.json.body_limits import MAX_DEPTH, MAX_VALUES, too_many_v
 from kube.apimachinery.json.text import parse_json
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept, parse_media_type
 from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, HttpStream
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 
 CBOR: Final = "application/cbor"
 _AS_JSON: Final = {CBOR: JSON, "application/apply-patch+cbor": "application/apply-patch+yaml"}

@@ -32,9 +32,9 @@ from kube.apiserver.endpoints.tables import (
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import charge_loop_work_budget, import_off_loop
-from kube.base.offload import offload
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import charge_loop_work_budget, import_off_loop
+from kube.base.concurrency.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:

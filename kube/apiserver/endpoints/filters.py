@@ -58,9 +58,9 @@ from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.cost import IS_LENGTHY
+from kube.base.concurrency.cost import IS_LENGTHY
+from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
-from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:

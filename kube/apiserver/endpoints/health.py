@@ -13,7 +13,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.apiserver.http.messages import HttpResponse, Query, text_response
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.process_metrics import BUILD_INFO, add_process_metrics
+from kube.base.process.metrics import BUILD_INFO, add_process_metrics
 from kube.base.version import KUBERNETES_MAJOR
 
 Check = Callable[[], str | Awaitable[str]]

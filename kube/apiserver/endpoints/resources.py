@@ -29,8 +29,8 @@ from kube.apiserver.storage.continue_token import parse_watch_or_get_revision
 from kube.apiserver.storage.interface import ListResult
 from kube.base.cause import Tracer
 from kube.base.clock import Clock
+from kube.base.concurrency.offload import offload
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
 from kube.client.http.codec import TRACED_EVENTS_HEADER
 from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 

@@ -21,7 +21,7 @@ from kube.apimachinery.meta.v1 import ListMeta, PartialObjectMetadata, Table, Ta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import Query, first_query_value
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
-from kube.base.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 
 INCLUDE_OBJECT: Final = ("Metadata", "None", "Object")
 META_GROUP: Final = "meta.k8s.io"

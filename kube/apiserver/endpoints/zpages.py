@@ -23,7 +23,7 @@ from kube.apiserver.endpoints.negotiation import (
 )
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
 from kube.base.clock import Clock
-from kube.base.process_metrics import BUILD_INFO
+from kube.base.process.metrics import BUILD_INFO
 
 KINDS: Final = {"/flagz": "Flagz", "/statusz": "Statusz"}
 

@@ -25,9 +25,9 @@ from kube.apiserver.flowcontrol.schemas import (
 from kube.apiserver.flowcontrol.seats import SERVER_SEATS, PriorityLevel, SeatAllocator
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 T = TypeVar("T")

@@ -47,7 +47,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.http.write_buffers import shrink_write_buffers
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
 """A connection is closed after this long without data, unless a request is being handled (upstream's IdleTimeout)."""

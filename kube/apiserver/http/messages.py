@@ -14,9 +14,9 @@ from multidict import CIMultiDict
 
 from kube.apimachinery.errors import bad_request, request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
 MAX_REQUEST_TARGET_BYTES: Final = 256 * 1024

@@ -18,7 +18,7 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.names import check_dns1123_label
 from kube.apiserver.storage.interface import EVERYTHING, Selection
 from kube.base.cache import memoize
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 Filter = Callable[[Any], bool]
 FieldGetter = Callable[[Any], str]

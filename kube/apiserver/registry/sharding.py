@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.storage.interface import Selection
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.cel.errors import CompileError
 from kube.cel.syntax import tree
 from kube.cel.syntax.parser import parse

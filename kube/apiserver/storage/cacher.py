@@ -35,9 +35,9 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.store_follower import WAIT_SECONDS, WatchCacheFeeder
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
 from kube.apiserver.storage.watchers import CacheWatcherRegistry, Watcher
-from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.tasks import TaskOwner
 from kube.store.kv import Event, EventType, WatchBatch
 
 

@@ -8,8 +8,8 @@ import asyncio
 from typing import Final
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError, StoreError
 from kube.store.kv import Store
 

@@ -38,9 +38,9 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import IS_LENGTHY, items_per_time_slice
-from kube.base.offload import offload
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import IS_LENGTHY, items_per_time_slice
+from kube.base.concurrency.offload import offload
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
 

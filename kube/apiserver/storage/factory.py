@@ -14,8 +14,8 @@ from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL, LeaseMana
 from kube.apiserver.storage.measured_store import StoreMetrics
 from kube.apiserver.storage.watch_cache import FieldGetter
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner
 from kube.store.kv import Store
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import CacheEvent, WatchCache
 from kube.apiserver.storage.watchers import Watcher
-from kube.base.checkpoints import checkpoint, iter_batches_with_checkpoints
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints
+from kube.base.concurrency.tasks import TaskOwner
 from kube.store.errors import CompactedError, StoreError
 from kube.store.kv import EventType
 

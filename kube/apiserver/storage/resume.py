@@ -6,8 +6,8 @@ from typing import Final
 from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 
 _BACKOFF: Final = Backoff(initial=0.05, cap=5.0)
 

@@ -16,10 +16,10 @@ from kube.apiserver.storage.interface import ResourceEmptinessTracker, StoredObj
 from kube.apiserver.storage.watch_cache import WatchCache
 from kube.apiserver.storage.watchers import CacheWatcherRegistry
 from kube.base.backoff import Backoff, BackoffState
-from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError, CorruptError, StoreError
 from kube.store.kv import WatchBatch, WatchStream
 

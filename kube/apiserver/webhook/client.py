@@ -29,8 +29,8 @@ from kube.apiserver.webhook.target import (
     filter_forwarded_headers,
 )
 from kube.apiserver.webhook.tls import TlsContextCache
+from kube.base.concurrency.offload import run_in_thread
 from kube.base.metrics import Metrics
-from kube.base.offload import run_in_thread
 from kube.client.http.metrics import RestMetrics
 
 if TYPE_CHECKING:

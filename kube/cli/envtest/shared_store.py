@@ -22,8 +22,8 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
 from kube.cli.envtest.journal import StoreJournalFile
 from kube.cli.errors import CommandError, warn

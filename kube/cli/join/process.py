@@ -17,8 +17,8 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.base.clock import SystemClock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.cli.components.component import create_cause_factory
 from kube.cli.components.node import start_node
 from kube.cli.errors import CommandError

@@ -15,7 +15,7 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
 
-from kube.base.processes import descendants, kill_all
+from kube.base.process.pids import descendants, kill_all
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run, run_until_stopped
 from kube.cli.shake.reports import ShakeReportWriter

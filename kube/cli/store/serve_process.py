@@ -12,7 +12,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import StallTolerantClock, SystemClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cli.errors import CommandError
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.store.serving import EtcdApiServer, ServedUrls

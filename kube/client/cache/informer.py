@@ -13,7 +13,7 @@ from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.cache.list_watch import ListWatchResultMessage, ListWatchScope
 from kube.client.cache.shared_informer import INBOX_SIZE, SharedInformer
 from kube.client.cache.store import IndexFunction

@@ -13,8 +13,8 @@ from kube.apimachinery.errors import INTERNAL_ERROR, ApiError
 from kube.apimachinery.watch import AnyWatchEvent
 from kube.base.cause import CURRENT
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Instruction, ListObjectsInstruction, Reflector, StartWatchInstruction
 from kube.client.cache.store import Change

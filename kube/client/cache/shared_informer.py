@@ -10,10 +10,10 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, Generic
 
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Reflector

@@ -16,10 +16,10 @@ from kube.api.resources.builtin import BUILTIN
 from kube.apimachinery.errors import ApiError
 from kube.base.cause import CURRENT, Tracer
 from kube.base.clock import Clock, SystemClock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.outgoing import proxy
-from kube.base.tasks import TaskOwner
 from kube.base.version import VERSION
 from kube.client.errors import ClientClosedError, ConnectionFailedError, KubeconfigError
 from kube.client.http.codec import (

@@ -14,8 +14,8 @@ from typing import Final
 import msgspec
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.child_process import communicate_or_kill
 from kube.base.clock import Clock
+from kube.base.process.child import communicate_or_kill
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import Connection, ExecConfig
 

@@ -18,9 +18,9 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import BOOKMARK, DELETED, AnyWatchEvent
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.timers import TimerScheduler
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, wait_for_task
-from kube.base.timers import TimerScheduler
 from kube.client.events import NORMAL, EventRecorder
 from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
 from kube.client.leaderelection.candidate import JITTER, ElectionConfig, LeaseCandidateState

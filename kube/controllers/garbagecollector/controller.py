@@ -15,7 +15,7 @@ from kube.api.resources import Resource
 from kube.api.types.core_v1 import ObjectReference
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference, Preconditions
-from kube.base.cost import items_per_time_slice
+from kube.base.concurrency.cost import items_per_time_slice
 from kube.client.events import WARNING
 from kube.client.keys import HasMetadata
 from kube.client.typed import PropagationPolicy

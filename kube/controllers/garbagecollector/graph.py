@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.base.cache import LruCache
-from kube.base.cost import items_per_time_slice
+from kube.base.concurrency.cost import items_per_time_slice
 
 FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"

@@ -7,7 +7,7 @@ Modelled on CRI's GetContainerEvents, and on the generic and evented PLEG in pkg
 from typing import Final
 
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.fields import Container
 from kube.cri.containerd.messages import decode, decode_first_protobuf_field

@@ -9,7 +9,7 @@ import socket
 import sys
 from urllib.parse import urlsplit
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.relay import start_proxy_task
 
 assert sys.platform == "linux", "only Linux has namespaces"

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import decode_first_protobuf_field
 from kube.cri.containerd.runtime import CRIRuntime

@@ -10,7 +10,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.images.documents import ImageConfigDocument, ImageError
 from kube.cri.images.download import Received
 from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name_from_diff_id

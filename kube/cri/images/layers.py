@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import IO
 
-from kube.base.child_process import communicate_or_kill
+from kube.base.process.child import communicate_or_kill
 from kube.cri.host.diagnosis import check_overlay_support
 from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS, diagnose_userns_error
 from kube.cri.images.documents import ImageError

@@ -15,7 +15,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
-from kube.base.child_process import communicate_or_kill
+from kube.base.process.child import communicate_or_kill
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network.links import unreachable_route_command
 

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records

@@ -9,8 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     ContainerConfig,

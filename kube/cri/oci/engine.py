@@ -10,9 +10,9 @@ from pathlib import Path
 from socket import socket
 from typing import Any, Final
 
-from kube.base.child_process import Process
-from kube.base.processes import kill_group
-from kube.base.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import Process
+from kube.base.process.pids import kill_group
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import specifications

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kube.base.child_process import Process
+from kube.base.process.child import Process
 from kube.cri.interface import ExecSyncResponse, ExecTimeoutError
 from kube.cri.oci.engine import OciRuntimeCli
 

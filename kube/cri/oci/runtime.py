@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     NO_STATUS,

@@ -9,9 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kube.base.child_process import Process
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import Process
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.log_file import ContainerLogFile

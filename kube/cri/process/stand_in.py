@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.machine import NodeLinuxNamespaces

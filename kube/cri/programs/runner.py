@@ -17,8 +17,8 @@ from tempfile import mkdtemp
 from typing import Final, Literal
 
 from kube.base.clock import Clock
-from kube.base.processes import kill_group
-from kube.base.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import guard, launcher
 from kube.cri.programs.listeners import is_session_listening

@@ -18,7 +18,7 @@ class Timer(Protocol):
 
 
 After = Callable[[float, Callable[[], object]], Timer]
-"""Schedules a callback after a delay in seconds (``kube.base.timers.TimerScheduler.call_later``)."""
+"""Schedules a callback after a delay in seconds (``kube.base.concurrency.timers.TimerScheduler.call_later``)."""
 
 
 class SimulatedContainer(Struct, eq=False):

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.endpoints import Endpoint, EndpointPool
 from kube.etcd.client.errors import (

@@ -12,7 +12,7 @@ import grpc.aio
 
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
-from kube.base.tasks import wait_for_task
+from kube.base.concurrency.tasks import wait_for_task
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import GrpcMethod, methods_by_path

@@ -9,8 +9,8 @@ from contextlib import aclosing
 from typing import Any
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.etcd.client.client import KV, EtcdClient
 from kube.etcd.client.convert import EtcdMessageConverter, Message
 from kube.etcd.client.errors import UnexpectedError

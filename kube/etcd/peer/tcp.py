@@ -14,8 +14,8 @@ from functools import partial
 import msgspec
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import (

@@ -14,8 +14,8 @@ from typing import Any, Final
 from google.protobuf.message import DecodeError, Message
 from msgspec import Struct
 
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kube.base.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
     build_delete_range_response,

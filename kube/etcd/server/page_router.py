@@ -5,7 +5,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import parse_qs
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.wire.pages import Reply, SimpleHttpResponse, error_page
 
 Query = Mapping[str, list[str]]

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.server.auth_service import AuthService
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.cluster_service import ClusterService

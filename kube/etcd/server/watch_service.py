@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kube.base.cache import LruCache
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.convert import to_key_value_message

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.checkpoints import checkpoint
-from kube.base.timers import Timer
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.timers import Timer
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import PodWorkerHost

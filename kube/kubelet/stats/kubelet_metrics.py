@@ -11,7 +11,7 @@ from kube.api.helpers.pods import POD_READY_TO_START_CONTAINERS, active_pods, is
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import has_condition
 from kube.base.metrics import Metrics, Sample
-from kube.base.process_metrics import add_build_info, add_process_metrics
+from kube.base.process.metrics import add_build_info, add_process_metrics
 from kube.kubelet.stats.types import PodStats
 
 _VOLUME_METRIC_HELP: Final = {

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
-from kube.base.child_process import Process
 from kube.base.logging import get_logger
+from kube.base.process.child import Process
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script
 from kube.cri.network.nftables import build_table_update_script as differences

@@ -9,8 +9,8 @@ from ipaddress import ip_address, ip_network
 from typing import Final
 
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.proxy.change_tracker import Changes
 from kube.proxy.endpoints import Address
 from kube.proxy.network import NodeNetworkNamespace

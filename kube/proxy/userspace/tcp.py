@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import write_and_drain, write_eof
-from kube.base.tasks import TaskOwner
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 from kube.proxy.userspace.tcp import EndpointChooser

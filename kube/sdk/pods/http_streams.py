@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import errors, serializer
 from kube.apimachinery.meta.v1 import Status
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.streams import write_and_drain
-from kube.base.tasks import TaskOwner, wait_for_task
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport

@@ -11,8 +11,8 @@ from typing import Protocol
 
 from kube.apimachinery.errors import ApiError
 from kube.base.acceptor import ConnectionAcceptor
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner
 from kube.client.interface import Request
 
 

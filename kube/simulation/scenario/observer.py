@@ -11,7 +11,7 @@ from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.lister import Lister
 from kube.client.cache.shared_informer import SharedInformer

@@ -16,7 +16,7 @@ from kube.apimachinery import config_files
 from kube.apimachinery.errors import AlreadyExistsError, ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.kinds import resource_for_kind
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import default_node_config

@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
 from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript

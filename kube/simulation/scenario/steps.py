@@ -20,7 +20,7 @@ from kube.apimachinery.labels import parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import controller_of, has_condition
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.cache.lister import Lister
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_groups import (

@@ -5,7 +5,7 @@ import gc
 
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
-from kube.base.timers import Timer
+from kube.base.concurrency.timers import Timer
 from tests.clock import FakeClock
 
 

@@ -6,7 +6,7 @@ from kube.api.apiextensions.custom_object import to_json_tree
 from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import DecodeError, decode, encode
-from kube.base.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
+from kube.base.concurrency.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
 
 OBJECT = {
     "type": "object",

@@ -15,7 +15,7 @@ from kube.apiserver.apiextensions.conversion_webhook import WebhookConverter
 from kube.apiserver.apiextensions.serving import CrdInstaller
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Patch, Request, RequestOptions
 from kube.client.typed import TypedClient
 

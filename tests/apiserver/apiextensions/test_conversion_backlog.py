@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from kube.apiserver.apiextensions.conversion import _VersionConvertingWatchSink
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.byte_limit import MAX_BYTES, UNMEASURED_QUEUE_LENGTH
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 
 
 async def test_large_events_end_the_watch_long_before_their_number_does():

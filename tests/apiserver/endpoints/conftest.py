@@ -35,8 +35,8 @@ from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner
 
 FLOWS = "flowcontrol.apiserver.k8s.io"
 TOKENS = {

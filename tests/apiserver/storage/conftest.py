@@ -12,7 +12,7 @@ from kube.apiserver.storage.cacher import Cacher
 from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.lease_manager import LeaseManager
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.store.local import LocalStore
 from tests.clock import FakeClock
 

@@ -12,7 +12,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage.errors import KeyNotFoundError
 from kube.apiserver.storage.interface import INITIAL_EVENTS_END, ListOptions, Selection, WatchOptions
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.store.errors import SlowWatcherError
 from kube.store.kv import Put, Txn, WatchBatch
 from tests.apiserver.updates import updated
@@ -47,8 +47,8 @@ async def test_readers_hear_of_the_first_object_and_of_the_end_of_the_last_one(c
 
 def shorten_slice(monkeypatch):
     """Only one item fits into an iteration of the loop."""
-    monkeypatch.setattr("kube.base.cost.SLICE", 1)
-    monkeypatch.setattr("kube.base.checkpoints.SLICE", 1)
+    monkeypatch.setattr("kube.base.concurrency.cost.SLICE", 1)
+    monkeypatch.setattr("kube.base.concurrency.checkpoints.SLICE", 1)
 
 
 class TestLists:

@@ -15,7 +15,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from click.testing import CliRunner
 
-from kube.base.processes import unique_process_id
+from kube.base.process.pids import unique_process_id
 from kube.cli.main import kube
 from kube.testing import ShakeSetupError, shake
 from tests.e2e.harness import REPOSITORY

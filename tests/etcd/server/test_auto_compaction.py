@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.server.auto_compaction import (
     REVISION_PERIOD,
     compact_periodically,

@@ -8,7 +8,7 @@ import tracemalloc
 
 import pytest
 
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
 from kube.etcd.server.http2 import frames

@@ -14,7 +14,7 @@ from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Pod
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.components import CONTROLLER_MANAGER_NAME
 from kube.cluster.config import default_node_config
 from kube.simulation import loop

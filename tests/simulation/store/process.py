@@ -13,7 +13,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.member.reconfiguration import StandaloneStore
 from kube.etcd.member.standalone import MemberClientRequestHandler
 from kube.store.local import LocalStore

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.simulation import loop
 from kube.store.config import StoreConfig
 from kube.store.errors import CompactedError

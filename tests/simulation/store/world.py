@@ -4,7 +4,7 @@ from enum import Enum
 from typing import Any
 
 from kube.base.chance import SeededRandom
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 from kube.etcd.member.standalone import initial_snapshot
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig

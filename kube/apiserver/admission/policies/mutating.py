@@ -27,7 +27,7 @@ from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.mutator import CompiledMutatingPolicy
 from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
 from kube.apiserver.admission.versions import VersionConverter
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionPolicy"
 

@@ -29,7 +29,7 @@ from kube.apiserver.admission.policies.validator import (
     PolicyValidationOutcome,
 )
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 
 _STATUS_CODE_BY_REASON: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 _FAILURE_ANNOTATION: Final = "validation.policy.admission.k8s.io/validation_failure"

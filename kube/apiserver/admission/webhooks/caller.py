@@ -15,8 +15,8 @@ from kube.apiserver.admission.webhooks.hooks import ConfiguredWebhook
 from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, SERVER_ERROR, WebhookMetrics
 from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
 from kube.apiserver.webhook.errors import InvalidTLSConfigError, OutgoingRequestError, error_from_response
+from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
-from kube.base.offload import offload
 
 _LOG: Final = get_logger(__name__)
 _DEFAULT_TIMEOUT_SECONDS: Final = 10

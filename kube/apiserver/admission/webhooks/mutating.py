@@ -29,8 +29,8 @@ from kube.apiserver.admission.webhooks.hooks import (
     ConfiguredWebhook,
     WebhookConfigurationCache,
 )
-from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionWebhook"
 _MUTATION_ANNOTATION_PREFIX: Final = "mutation.webhook.admission.k8s.io/"

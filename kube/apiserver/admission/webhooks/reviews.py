@@ -18,7 +18,7 @@ from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek_type_meta
 from kube.apiserver.admission.versions import VersionedAdmissionRequest
 from kube.apiserver.webhook.review import VERSIONS
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 GROUP: Final = "admission.k8s.io"
 

@@ -13,8 +13,8 @@ from kube.apiserver.backend.interface import Backend
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.registry.pods.streams import PodStream
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import write_and_drain, write_eof
-from kube.base.tasks import TaskOwner
 from kube.client.interface import Request
 from kube.cri.interface import RuntimeServiceError
 

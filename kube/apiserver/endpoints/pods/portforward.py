@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.apiserver.http.upgrade import WebSocketPipe, background_receive_loop, upgrade_and_serve
+from kube.base.concurrency.tasks import wait_for_task
 from kube.base.streams import write_and_drain, write_eof
-from kube.base.tasks import wait_for_task
 from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpRespo
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.tls import TlsConfig, create_context
-from kube.base.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.outgoing.errors import format_connection_error
 
 MAX_REWRITTEN_PAGE_BYTES: Final = 3 * 1024 * 1024

@@ -9,8 +9,8 @@ from socket import socket, socketpair
 from typing import Final
 
 from kube.base.cache import LruCache
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.outgoing.errors import format_connection_error
-from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import PORT_FORWARD_PROTOCOL, Dial, Streams, forward_port, open_spdy_channels

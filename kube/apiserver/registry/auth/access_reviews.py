@@ -34,7 +34,7 @@ list would block other requests.
 """
 
 Offload = Callable[..., Awaitable[Any]]
-"""A function that runs a slow computation in a thread (``kube.base.offload.offload``). It is passed in
+"""A function that runs a slow computation in a thread (``kube.base.concurrency.offload.offload``). It is passed in
 because the registry must not import modules that need an event loop.
 """
 

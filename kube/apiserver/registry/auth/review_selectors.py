@@ -15,7 +15,7 @@ from kube.api.validation.selectors import validate_key_and_values, validate_requ
 from kube.api.validation_base.field import Field
 from kube.apimachinery import fields, labels
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelectorRequirement
-from kube.base.cost import charge_loop_work_budget
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement

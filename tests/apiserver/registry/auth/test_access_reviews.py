@@ -32,7 +32,7 @@ from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
 from kube.apiserver.registry.context import Context
 from kube.base.chance import SeededRandom
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 
 TABLE = build_builtin_resource_table()
 JANE = UserInfo(username="jane", groups=("system:authenticated",))

@@ -15,8 +15,8 @@ from importlib import import_module
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS, QUEUE, checkpoint
-from kube.base.cost import (
+from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS, QUEUE, checkpoint
+from kube.base.concurrency.cost import (
     COST_UNITS_PER_MICROSECOND,
     IS_LENGTHY,
     LOOP_BUDGET,

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube.base.cost import (
+from kube.base.concurrency.cost import (
     IS_LENGTHY,
     LOOP_BUDGET,
     charge_loop_work_budget,
@@ -14,7 +14,7 @@ from kube.base.cost import (
     remaining_work_budget,
     sort_in_chunks,
 )
-from kube.base.offload import offload
+from kube.base.concurrency.offload import offload
 from kube.simulation.loop import run
 
 
@@ -89,7 +89,7 @@ def test_a_simulation_has_no_threads():
 
 
 async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("kube.base.cost._LOADED", set())
+    monkeypatch.setattr("kube.base.concurrency.cost._LOADED", set())
     threads = []
 
     def check():

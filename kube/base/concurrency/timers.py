@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final
 
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner
 
 _COMPACT_THRESHOLD: Final = 64
 """Cancelled timers are removed from the heap once there are more than this many and they fill over half of it."""

@@ -2,8 +2,8 @@ import asyncio
 
 from kube.base.cause import CURRENT, CauseFactory, because
 from kube.base.clock import SystemClock
-from kube.base.tasks import TaskOwner
-from kube.base.timers import TimerScheduler
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.timers import TimerScheduler
 from tests.clock import FakeClock
 
 

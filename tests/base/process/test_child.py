@@ -15,7 +15,7 @@ if sys.platform == "win32":
 
 import uvloop
 
-from kube.base.child_process import _UvloopPipe, communicate_or_kill, start_process
+from kube.base.process.child import _UvloopPipe, communicate_or_kill, start_process
 
 
 @pytest.mark.parametrize("has_pidfd", [True, False])

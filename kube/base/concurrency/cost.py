@@ -1,7 +1,7 @@
-"""Limits how long synchronous code may block the event loop. Async code uses `kube.base.checkpoints` instead.
+"""Limits how long synchronous code may block the event loop. Async code uses `checkpoints` instead.
 
 A computation reports its estimated cost with `charge_loop_work_budget`. If the cost exceeds one time slice,
-the computation is aborted and rerun in a thread (see `kube.base.offload`).
+the computation is aborted and rerun in a thread (see `kube.base.concurrency.offload`).
 """
 
 from collections.abc import Callable, Sequence

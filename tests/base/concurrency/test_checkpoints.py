@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from kube.base.checkpoints import (
+from kube.base.concurrency.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
     Queue,
     checkpoint,
     get_checkpoint_scheduler,
     iter_batches_with_checkpoints,
 )
-from kube.base.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
-from kube.base.offload import offload
+from kube.base.concurrency.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
+from kube.base.concurrency.offload import offload
 from kube.simulation.loop import run
 
 STEPS = SLICE // DEFAULT_COST_MICROSECONDS

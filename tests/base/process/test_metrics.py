@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube.base.metrics import Metrics
-from kube.base.process_metrics import add_process_metrics
+from kube.base.process.metrics import add_process_metrics
 
 
 @pytest.mark.skipif(not Path("/proc/self").exists(), reason="needs /proc")

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from kube.base.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 
 
 async def forever(log=None, name=None):

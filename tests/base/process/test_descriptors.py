@@ -7,7 +7,11 @@ import sys
 
 import pytest
 
-from kube.base.descriptors import RESERVED_DESCRIPTORS, are_file_descriptors_scarce, raise_open_file_limit
+from kube.base.process.descriptors import (
+    RESERVED_DESCRIPTORS,
+    are_file_descriptors_scarce,
+    raise_open_file_limit,
+)
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
 
@@ -15,7 +19,7 @@ pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such 
 def test_a_process_takes_what_it_may_have():
     script = (
         "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (40, 90));"
-        "from kube.base.descriptors import raise_open_file_limit; raise_open_file_limit();"
+        "from kube.base.process.descriptors import raise_open_file_limit; raise_open_file_limit();"
         "print(resource.getrlimit(resource.RLIMIT_NOFILE))"
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)

@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
 
-from kube.base.cost import SLICE, items_per_time_slice
+from kube.base.concurrency.cost import SLICE, items_per_time_slice
 
 T = TypeVar("T")
 
