@@ -1,17 +1,18 @@
 """Lets `--against` run these benchmarks on an earlier release, in which some internals have other names.
 
-When you rename something that a benchmark uses, add it to ``RENAMED``.
+When you rename something that a benchmark uses, add it to the table of the coming release.
 """
 
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.util import find_spec
 from operator import attrgetter
 from types import ModuleType
 
 from kube.base import clock
 
-RENAMED = {
+RENAMED_IN_0_4 = {
     "kube.actors.store_member": {"start_store_member_actors": "start_members"},
     "kube.api.helpers.resources": {"to_amounts": "amounts"},
     "kube.apiserver.loopback": {"LoopbackBackend": "Loopback", "LoopbackBackend.admin_transport": "admin"},
@@ -31,7 +32,7 @@ RENAMED = {
     "kube.client.interface": {"RequestOptions": "Options"},
     "kube.client.kubeconfig.exec_credential": {"ExecPlugin.get_credential": "credential"},
     "kube.client.kubeconfig.kubeconfig": {"build_kubeconfig": "for_cluster"},
-    "kube.sdk.sources": {"read_objects": "read"},
+    "kube.client.objects.sources": {"read_objects": "read"},
     "kube.client.tls": {"create_tls_context": "tls_context"},
     "kube.cri.machine": {"NodeLinuxNamespaces": "Machine"},
     "kube.proxy.change_tracker": {
@@ -52,6 +53,12 @@ RENAMED = {
     "kube.store.front": {"StoreFrontend": "Front", "StoreFrontend.all_replicas": "all"},
 }
 """Maps each module to the current and the earlier names of its members."""
+RENAMED_IN_0_5 = {
+    "kube.actors.controller": {"ControllerActor": "Controller"},
+    "kube.shake.programs": {"SubprocessProgram.pid": "_process.pid"},
+}
+RENAMED: dict[str, dict[str, str]] = {}
+"""The entries of the releases after the installed one."""
 
 
 def _add_current_names(module: ModuleType) -> None:
@@ -83,7 +90,14 @@ class _Finder:
 
 def adapt_to_installed_release() -> None:
     """Does nothing if the installed kube-actors has the current names."""
-    if not hasattr(clock, "StallTolerantClock"):
+    for table, is_installed in (
+        (RENAMED_IN_0_4, hasattr(clock, "StallTolerantClock")),
+        (RENAMED_IN_0_5, find_spec("kube.base.process") is not None),
+    ):
+        if not is_installed:
+            for name, members in table.items():
+                RENAMED.setdefault(name, {}).update(members)
+    if RENAMED:
         sys.meta_path.insert(0, _Finder)
         for name in RENAMED.keys() & sys.modules.keys():
             _add_current_names(sys.modules[name])

@@ -24,15 +24,16 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.client.wait import has_condition
-from kube.sdk import sources
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
 from kube.shake.tap import OPERATOR
 
 try:
     from kube.base.process.pids import descendants
-except ImportError:  # the module's location before release 0.5.0, for --against
+    from kube.sdk import sources
+except ImportError:  # the modules' locations before release 0.5.0, for --against
     from kube.base.processes import descendants
+    from kube.client.objects import sources
 
 DESCRIPTION = (
     "Each run has a new cluster with simulated nodes, and starts the command with an administrator's $KUBECONFIG. "
