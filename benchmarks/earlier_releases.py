@@ -32,7 +32,7 @@ RENAMED_IN_0_4 = {
     "kube.client.interface": {"RequestOptions": "Options"},
     "kube.client.kubeconfig.exec_credential": {"ExecPlugin.get_credential": "credential"},
     "kube.client.kubeconfig.kubeconfig": {"build_kubeconfig": "for_cluster"},
-    "kube.client.objects.sources": {"read_objects": "read"},
+    "kube.client.objects.sources": {"read_objects": "read"},  # now kube.sdk.sources
     "kube.client.tls": {"create_tls_context": "tls_context"},
     "kube.cri.machine": {"NodeLinuxNamespaces": "Machine"},
     "kube.proxy.change_tracker": {

@@ -18,7 +18,7 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
     # Use a socket pair instead of a pipe. uvloop closes a pipe's file descriptor twice, and the second close
     # could hit an unrelated file that another thread has just opened.
     own, other = socket.socketpair()
-    with other:  # closed here only if the next line is cancelled
+    with other:  # closes it if the task is cancelled before it is detached
         reader, writer = await asyncio.open_connection(sock=own)
         descriptor = other.detach()
     try:

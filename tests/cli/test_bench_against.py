@@ -8,22 +8,33 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.earlier_releases import RENAMED
+from benchmarks.earlier_releases import RENAMED_IN_0_4, RENAMED_IN_0_5
 from tests.e2e.harness import REPOSITORY
 
+MOVED = {"kube.client.objects.sources": "kube.sdk.sources"}
 
-@pytest.mark.parametrize("module", RENAMED)
-def test_the_table_has_the_current_names(module):
-    source = Path(import_module(module).__file__).read_text(encoding="utf-8")
-    names = {part for current in RENAMED[module] for part in current.split(".")}
+
+@pytest.mark.parametrize(("module", "members"), [*RENAMED_IN_0_4.items(), *RENAMED_IN_0_5.items()])
+def test_the_tables_have_the_current_names(module, members):
+    source = Path(import_module(MOVED.get(module, module)).__file__).read_text(encoding="utf-8")
+    names = {part for current in members for part in current.split(".")}
     assert {name for name in names if not re.search(rf"(def |class |self\.){name}\b", source)} == set()
 
 
-def test_an_earlier_release_gets_the_current_names(tmp_path):
+@pytest.mark.parametrize(
+    ("clock", "front"),
+    [
+        ("StallGuard", "class Front:\n    def all(self): return 3"),
+        ("StallTolerantClock", "class StoreFrontend:\n    def __init__(self): self.all_replicas = lambda: 3"),
+    ],
+    ids=["0.3", "0.4"],
+)
+def test_an_earlier_release_gets_the_current_names(tmp_path, clock, front):
     earlier = {
         "kube/__init__.py": "",
-        "kube/base/clock.py": "class StallGuard: ...",
-        "kube/store/front.py": "class Front:\n    def all(self): return 3",
+        "kube/actors/controller.py": "class Controller: ...",
+        "kube/base/clock.py": f"class {clock}: ...",
+        "kube/store/front.py": front,
     }
     for name, source in earlier.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -32,9 +43,10 @@ def test_an_earlier_release_gets_the_current_names(tmp_path):
 import sys
 sys.path[:0] = {[str(tmp_path), str(REPOSITORY)]!r}
 import benchmarks
+from kube.actors.controller import ControllerActor
 from kube.base.clock import StallTolerantClock
 from kube.store.front import StoreFrontend
-print(StallTolerantClock.__name__, StoreFrontend().all_replicas())
+print(ControllerActor.__name__, StallTolerantClock.__name__, StoreFrontend().all_replicas())
 """
     done = subprocess.run([sys.executable, "-S", "-c", program], capture_output=True, text=True, check=False)
-    assert done.stdout == "StallGuard 3\n", done.stderr
+    assert done.stdout == f"Controller {clock} 3\n", done.stderr
