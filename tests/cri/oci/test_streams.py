@@ -8,6 +8,7 @@ import pytest
 
 from kube.base.clock import SystemClock
 from kube.cri.interface import ContainerState, RuntimeServiceError
+from tests.cri.gate import refuse
 from tests.store.waiting import until
 
 
@@ -103,28 +104,34 @@ wait $!
 """Runs the engine, and withholds its PID file until the file ``gate`` exists."""
 
 
-@pytest.mark.parametrize("is_tty", [False, True], ids=["pipes", "terminal"])
+@pytest.mark.parametrize("ending", ["cancelled", "cancelled with a terminal", "connection lost"])
+@pytest.mark.parametrize("name", ["crun", "runc"])
 async def test_a_command_is_killed_if_its_client_leaves_before_the_engine_reports_its_pid(
-    rig, tmp_path, is_tty
+    rig, tmp_path, name, ending
 ):
     from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
 
-    container = await rig.container(await rig.sandbox())
-    name, engine = next(iter(find_installed_oci_runtimes().items()))
+    engine = find_installed_oci_runtimes().get(name) or refuse(f"{name} is not installed")
+    container = await rig.container(await rig.sandbox(handler=name))
     wrapper, gate = tmp_path / name, tmp_path / "gate"
     wrapper.write_text(LATE_PID_FILE.format(engine=engine, gate=gate))
     wrapper.chmod(0o755)
     slow = OciRuntimeCli(rig.machine, str(wrapper), rig.runtime.containers.folder)
     slow._numbers = itertools.count(10_000)  # the runtime's own engine counts from 1
+    is_tty, is_lost = ending == "cancelled with a terminal", ending == "connection lost"
     command = ("sh", "-c", "trap '' HUP; exec sleep 5000")
     process = rig.runtime.containers.build_exec_spec(container, command, terminal=is_tty)
+    connection = asyncio.get_running_loop().create_future()
     run = slow.exec_terminal if is_tty else slow.exec
-    running = asyncio.create_task(run(container, process, lambda *_: asyncio.Event().wait()))
+    running = asyncio.create_task(run(container, process, lambda *_: connection))
     await until_sleep_runs(rig, container, True)
-    running.cancel()
-    await rig.run(container, "true")
+    if is_lost:
+        connection.set_exception(ConnectionResetError())
+    else:
+        running.cancel()
+    await rig.run(container, "true")  # gives the exec time to look for the PID file, which is still missing
     gate.touch()
-    with pytest.raises(asyncio.CancelledError):
+    with pytest.raises(ConnectionResetError if is_lost else asyncio.CancelledError):
         await running
     await until_sleep_runs(rig, container, False)
 
