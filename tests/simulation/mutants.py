@@ -80,7 +80,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.simulation.mutants", description=__doc__)
     parser.add_argument("names", nargs="*", help="mutants, or a simulation: store, cluster; all by default")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--limit", type=int, help="seeds to search; by default up to LIMITS")
+    parser.add_argument("--limit", type=int, help=f"the last seed to try (default: {LIMITS})")
     parser.add_argument("--record", action="store_true", help="write mutants.tsv")
     parser.add_argument("--wanted", type=int, default=1, help="seeds to find for each")
     options = parser.parse_args()
