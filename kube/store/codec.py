@@ -9,6 +9,7 @@ version that is both current and in the history is included only once.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain, islice
 from typing import Any, TypeAlias
 
@@ -18,6 +19,7 @@ from kube.store.administration import MemberInfo
 from kube.store.apply import StateSnapshot
 from kube.store.kv import KeyValue
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfState, Entry, Snapshot
+from kube.store.repair import decode_or_repair
 from kube.store.requests import Request
 
 FORMAT = 1
@@ -126,8 +128,8 @@ class SnapshotHeaderChunk(msgspec.Struct, frozen=True):
     format: int = FORMAT
 
 
-_decode_head = msgspec.msgpack.Decoder(SnapshotHeaderChunk).decode
-_decode_piece = msgspec.msgpack.Decoder(list[KeyValue]).decode
+_decode_head = partial(decode_or_repair, msgspec.msgpack.Decoder(SnapshotHeaderChunk))
+_decode_piece = partial(decode_or_repair, msgspec.msgpack.Decoder(list[KeyValue]))
 
 
 def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Iterator[bytes]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.administration import Alarm, HashKV, MemberInfo
+from kube.store.arguments import INT64_LIMIT, coerce_request, coerce_txn, to_bytes, to_int64, to_ttl
 from kube.store.config import StoreConfig
 from kube.store.errors import (
     EmptyKeyError,
@@ -55,7 +56,6 @@ from kube.store.requests import (
     check_txn,
     has_writes,
     request_size,
-    without_put_notes,
 )
 from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import Transport
@@ -108,7 +108,13 @@ class LocalStore(RangeReader):
         ignore_lease: bool = False,
         note: object | None = None,
     ) -> PutResult:
-        request = Put(key, value, lease, prev_kv, ignore_value, ignore_lease)
+        if not (type(key) is type(value) is bytes):
+            key = to_bytes("key", key)
+            value = to_bytes("value", value)
+        lease = to_int64("lease", lease) if lease else 0
+        request = Put(key, value, lease)
+        if prev_kv or ignore_value or ignore_lease:
+            request = Put(key, value, lease, bool(prev_kv), bool(ignore_value), bool(ignore_lease))
         if not key or ignore_value or ignore_lease:
             check_put(request)
         notes = None if note is None else {key: note}
@@ -118,18 +124,20 @@ class LocalStore(RangeReader):
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
     ) -> DeleteRangeResult:
+        request = DeleteRange(to_bytes("key", key), to_bytes("range_end", range_end or b""), bool(prev_kv))
         if not key:
             raise EmptyKeyError
-        size = len(key) + len(range_end)
-        result: DeleteRangeResult = await self.front.propose(DeleteRange(key, range_end, prev_kv), size)
+        result: DeleteRangeResult = await self.front.propose(
+            request, len(request.key) + len(request.range_end)
+        )
         return result
 
     async def txn(self, txn: Txn) -> TxnResult:
-        check_txn(txn, self._config.max_txn_ops)
-        if not has_writes(txn):
-            return (await self.front.wait_for_readable_member()).machine.read_txn(txn)
         notes: dict[bytes, object] = {}
-        request = without_put_notes(txn, notes)
+        request = coerce_txn(txn, notes)
+        check_txn(request, self._config.max_txn_ops)
+        if not has_writes(request):
+            return (await self.front.wait_for_readable_member()).machine.read_txn(request)
         result = await self.front.propose(request, request_size(request), notes or None)
         assert isinstance(result, TxnResult)
         return result
@@ -137,6 +145,12 @@ class LocalStore(RangeReader):
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Coroutine[Any, Any, OptimisticResult]:
+        if not (type(key) is type(value) is bytes):
+            key = to_bytes("key", key)
+            value = to_bytes("value", value)
+        if type(mod_revision) is not int or not 0 <= mod_revision < INT64_LIMIT:
+            mod_revision = to_int64("mod_revision", mod_revision)
+        lease = to_int64("lease", lease) if lease else 0
         if not key:
             return _raise_empty_key_error()
         notes = None if note is None else {key: note}
@@ -144,17 +158,20 @@ class LocalStore(RangeReader):
         return self.front.propose(request, len(key) + len(value), notes)
 
     async def optimistic_delete(self, key: bytes, mod_revision: int) -> OptimisticResult:
+        request = OptimisticDelete(to_bytes("key", key), to_int64("mod_revision", mod_revision))
         if not key:
             raise EmptyKeyError
-        result: OptimisticResult = await self.front.propose(OptimisticDelete(key, mod_revision), len(key))
+        result: OptimisticResult = await self.front.propose(request, len(key))
         return result
 
     async def compact(self, revision: int) -> None:
-        await self.front.propose(Compact(revision), 8)
+        await self.front.propose(Compact(to_int64("revision", revision)), 8)
 
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
+        if not (type(request.key) is type(request.range_end) is bytes):
+            request = coerce_request(request)
         if not request.key:
             raise EmptyKeyError
         front = self.front
@@ -187,10 +204,10 @@ class LocalStore(RangeReader):
             raise EmptyKeyError
         await self.front.wait_for_readable_member()
         subscription = Subscription(
-            key,
-            range_end,
-            start_revision,
-            filters=filters,
+            to_bytes("key", key),
+            to_bytes("range_end", range_end or b""),
+            to_int64("start_revision", start_revision),
+            filters=tuple(map(WatchFilter, filters)),
             progress_notify=progress_notify,
             sink=sink,
             patient=patient or sink is None,
@@ -210,7 +227,8 @@ class LocalStore(RangeReader):
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
         # Enforce the minimum TTL here rather than when the entry is applied. The minimum depends on the
         # election timeout, which may differ between members.
-        ttl = max(ttl, minimum_lease_ttl(self._config.tick * self._config.election_ticks))
+        ttl = max(to_ttl(ttl), minimum_lease_ttl(self._config.tick * self._config.election_ticks))
+        lease = to_int64("lease", lease or 0)
         while True:
             request = LeaseGrantRequest(lease or self._rng.getrandbits(63) or 1, ttl)
             try:
@@ -224,14 +242,14 @@ class LocalStore(RangeReader):
             return result
 
     async def revoke(self, lease: int) -> None:
-        await self.front.propose(LeaseRevokeRequest(lease), 8)
+        await self.front.propose(LeaseRevokeRequest(to_int64("lease", lease)), 8)
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
-        return LeaseGrant(lease, await self.front.renew_lease(lease))
+        return LeaseGrant(lease, await self.front.renew_lease(to_int64("lease", lease)))
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
         lessor = (await self.front.wait_for_readable_member()).machine.lessor
-        found = lessor.get(lease)
+        found = lessor.get(to_int64("lease", lease))
         attached = tuple(sorted(found.keys)) if keys else ()
         return LeaseStatus(lease, await self.front.remaining_lease_ttl(lease), found.ttl, attached)
 

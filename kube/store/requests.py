@@ -164,10 +164,10 @@ def check_txn(txn: Txn, max_ops: int) -> None:
 
 def has_writes(txn: Txn) -> bool:
     """Returns whether any branch of the txn contains a write."""
-    return any(
-        has_writes(op) if isinstance(op, Txn) else not isinstance(op, Range)
-        for op in (*txn.success, *txn.failure)
-    )
+    for op in (*txn.success, *txn.failure):
+        if has_writes(op) if isinstance(op, Txn) else not isinstance(op, Range):
+            return True
+    return False
 
 
 def without_put_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
@@ -180,10 +180,10 @@ def without_put_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
 
 
 def _has_put_with_note(txn: Txn) -> bool:
-    return any(
-        _has_put_with_note(op) if isinstance(op, Txn) else isinstance(op, Put) and op.note is not None
-        for op in (*txn.success, *txn.failure)
-    )
+    for op in (*txn.success, *txn.failure):
+        if _has_put_with_note(op) if isinstance(op, Txn) else isinstance(op, Put) and op.note is not None:
+            return True
+    return False
 
 
 def _strip_put_notes(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, ...]:

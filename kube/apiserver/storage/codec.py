@@ -1,5 +1,6 @@
 """Encodes the objects of one resource for storage, and decodes stored values."""
 
+import re
 from typing import Any, Final
 
 from msgspec import Raw
@@ -16,6 +17,7 @@ from kube.base.cache import memoize_recent_calls
 
 MAX_REUSED_BUFFER_BYTES: Final = 64 * 1024
 """The encode buffer is not reused after it has held an object larger than this many bytes."""
+_EXIT_CODE: Final = re.compile(rb'(?<="exitCode":)(?:true|false|-?\d{10,})')
 
 
 @memoize_recent_calls
@@ -55,6 +57,14 @@ class Codec:
 
         ``is_exact`` is False if the stored value needed conversion or defaults.
         """
+        try:
+            return self._decode(value)
+        except DecodeError:
+            if not isinstance(self._objects.zero, Pod):
+                raise
+        return self._decode(_EXIT_CODE.sub(_repair_exit_code, value))[0], False
+
+    def _decode(self, value: bytes) -> tuple[Any, bool]:
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None
         if read is None or objects.describe_type_mismatch(read):
@@ -76,6 +86,11 @@ class Codec:
         if obj.__class__ in (Service, PersistentVolumeClaim):
             obj = _add_successor_fields(obj)
         return obj, is_own and obj is read
+
+
+def _repair_exit_code(found: re.Match[bytes]) -> bytes:
+    """Releases up to 0.5.0 stored a coroutine's result as the exit code, even if it was not an int32."""
+    return b"0" if found[0] == b"false" else b"1"
 
 
 def _add_successor_fields(obj: Any) -> Any:

@@ -326,12 +326,23 @@ async def _run_coroutine_as_container(
     answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: ContainerProcessOrTask
 ) -> None:
     try:
-        result = await answer(pod)
-        program.exit_code = result if isinstance(result, int) else 0
+        program.exit_code = _to_exit_code(await answer(pod))
     except Exception:  # noqa: BLE001  # reported in the container's log
         for line in traceback.format_exc().splitlines(keepends=True):
             program.log.write(line.encode(), "stderr")
         program.exit_code = 1
+
+
+def _to_exit_code(result: object) -> int:
+    if not isinstance(result, int):
+        return 0
+    # True is 1 for sys.exit, but its author probably means success.
+    if isinstance(result, bool) or not -(1 << 31) <= result < 1 << 31:
+        raise ValueError(
+            f"the coroutine returned {result}, which is not an exit code: return None or 0 for success, "
+            "and 1 to 255 for a failure"
+        )
+    return int(result)
 
 
 async def _copy_to_log(

@@ -8,6 +8,7 @@ import msgspec
 from kube.store import codec
 from kube.store.codec import StoredEntry
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.repair import decode_or_repair
 from kube.store.wal.record import DamagedFileError
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
@@ -74,7 +75,7 @@ class _StoredBatch(msgspec.Struct, frozen=True, array_like=True):
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_header = msgspec.msgpack.Decoder(SegmentHeader).decode
-_decode_batch = msgspec.msgpack.Decoder(_StoredBatch).decode
+_batch_decoder = msgspec.msgpack.Decoder(_StoredBatch)
 
 
 def segment_name(sequence: int, first_index: int) -> str:
@@ -110,7 +111,7 @@ def encode_batch(batch: WalWriteBatch) -> bytes:
 def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
     """Decodes a log record whose CRC has already been checked. Raises DamagedFileError."""
     try:
-        stored = _decode_batch(payload)
+        stored = decode_or_repair(_batch_decoder, payload)
     except (msgspec.DecodeError, RecursionError) as error:
         # The CRC is valid, so another program must have written this record.
         raise DamagedFileError(file, offset, f"a record can't be read: {error}") from None
