@@ -7,14 +7,15 @@ import asyncio
 import contextlib
 import contextvars
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
 from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
-from kube.base.callbacks import require_non_async_function
-from kube.base.logging import get_logger
+from kube.apimachinery.errors import ApiError
+from kube.base.callbacks import call_host_function, require_non_async_function
+from kube.base.logging import USER, get_logger
 from kube.base.on_demand import LazyModule
 from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
@@ -39,8 +40,6 @@ __all__ = [
     "Tell",
     "WatchStream",
 ]
-
-_LOG: Final = get_logger(__name__)
 
 Tell = tuple[Ref[Any], Any]
 """An actor and the message to send to it. The actor's mailbox must use Overflow.COALESCE if the messages are
@@ -96,11 +95,11 @@ def _make_message_sending_listener(
         if obj is None:
             return _send_messages_in_order(on_synced)
         try:
-            messages = handler(old, new)
+            messages = call_host_function(handler, old, new)
+            return _send_messages_in_order(messages) if messages else None
         except Exception:  # noqa: BLE001  # a failure affects only this handler
-            _LOG.exception("handler failed", handler=name, key=meta_namespace_key(obj))
+            get_logger(USER).exception("handler failed", handler=name, key=meta_namespace_key(obj))
             return None
-        return _send_messages_in_order(messages) if messages else None
 
     return send
 
@@ -314,6 +313,11 @@ class InformerFactory:
     def has_synced(self) -> bool:
         """Whether every informer has received its initial list."""
         return all(informer.has_synced for informer in self._informers.values())
+
+    @property
+    def error(self) -> ApiError | None:
+        """Why one of the informers can't list or watch, or None if all of them can."""
+        return next((each.error for each in self._informers.values() if each.error is not None), None)
 
     async def wait_synced(self) -> None:
         """Wait until every informer has received its initial list."""

@@ -1,11 +1,19 @@
-"""Validates user-supplied callbacks. An async function would silently do nothing if it were called but never
-awaited.
+"""The boundary around the host program's functions.
+
+The code that calls a user's function handles ``Exception`` as the failure of one pod, actor or call. The
+boundary makes that enough. ``kube.base.concurrency.host_tasks`` does the same for coroutines.
 """
 
 import inspect
+import signal
+import threading
+import traceback
+from collections.abc import Callable
 from functools import partial
 from types import FunctionType, MethodType
-from typing import Final
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
 
 _ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
@@ -22,3 +30,38 @@ def require_non_async_function(what: str, function: object) -> None:
     forms = (function, type(function).__call__) if is_object else ()
     if any(inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(each) for each in forms):
         raise TypeError(f"{what} is called but not awaited: pass a function without async")
+
+
+def call_host_function(function: Callable[..., T], *arguments: Any) -> T:
+    """Calls a user's function. Raises only an ``Exception``; see ``to_exception``."""
+    try:
+        return function(*arguments)
+    except Exception:
+        raise
+    except BaseException as error:
+        raise to_exception(error) from error
+
+
+def to_exception(error: BaseException) -> Exception:
+    """Wraps an error such as SystemExit or CancelledError in a RuntimeError.
+
+    Raises the error instead if it comes from a signal, because Ctrl-C is meant for the whole program.
+    """
+    if isinstance(error, Exception):
+        return error
+    if _is_from_signal(error):
+        raise error
+    wrapped = RuntimeError(f"the function raised {error!r}")
+    wrapped.__cause__ = error
+    return wrapped
+
+
+def _is_from_signal(error: BaseException) -> bool:
+    if threading.current_thread() is not threading.main_thread():
+        return False
+    handlers = [signal.getsignal(number) for number in signal.valid_signals()]
+    if isinstance(error, KeyboardInterrupt) and signal.default_int_handler in handlers:
+        return True  # this handler leaves no frame
+    functions = [each.func if isinstance(each, partial) else each for each in handlers]
+    codes = {getattr(each, "__code__", None) for each in functions}
+    return any(frame.f_code in codes for frame, _ in traceback.walk_tb(error.__traceback__))

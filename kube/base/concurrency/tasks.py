@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Final, Self, TypeVar
 
-from kube.base.logging import get_logger
+from kube.base.logging import USER, get_logger
 
 T = TypeVar("T")
 
@@ -62,6 +62,9 @@ class TaskOwner:
         """Returns the names of the running tasks, in the order in which they were started."""
         return tuple(task.get_name() for task in self._tasks)
 
+    def running(self) -> list[asyncio.Task[Any]]:
+        return list(self._tasks)
+
     async def aclose(self) -> None:
         """Cancels all tasks except the caller, newest first, and waits for them. No task can be started
         afterwards.
@@ -95,6 +98,29 @@ class TaskOwner:
         get_logger(__name__).error("task failed", task=task.get_name(), exc_info=exception)
         if self.failure is None:
             self.failure = exception
+
+
+async def finish_despite_cancellation(cleanup: Coroutine[Any, Any, T], *, name: str) -> T:
+    """Runs ``cleanup`` to its end in a task of its own. If the caller was cancelled meanwhile, that error is
+    raised afterwards. A ``finally`` block is not enough, because anyio cancels every await in a cancelled scope.
+    """
+    owner = TaskOwner(name, on_error=lambda *_: None)
+    return await wait_despite_cancellation(owner.start(cleanup, name="stop"))
+
+
+async def wait_despite_cancellation(task: asyncio.Task[T]) -> T:
+    """Like ``finish_despite_cancellation``, for a task that is already running."""
+    cancellation = None
+    while not task.done():
+        try:
+            await wait_for_task(task)
+        except asyncio.CancelledError as error:
+            cancellation = cancellation or error  # anyio recognizes its own error by the message
+    if cancellation is None:
+        return task.result()
+    if not task.cancelled() and task.exception() is not None:
+        get_logger(USER).error("cleanup failed", task=task.get_name(), exc_info=task.exception())
+    raise cancellation
 
 
 async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:

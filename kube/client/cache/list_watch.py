@@ -9,7 +9,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from kube.api.resources import Resource
-from kube.apimachinery.errors import INTERNAL_ERROR, ApiError
+from kube.apimachinery.errors import INTERNAL_ERROR, ApiError, is_resource_version_too_old
 from kube.apimachinery.watch import AnyWatchEvent
 from kube.base.cause import CURRENT
 from kube.base.clock import Clock
@@ -69,7 +69,17 @@ class ListWatch(Generic[T]):
     The caller queues the results from ``tell``, and applies each by iterating over ``receive(result)``.
     """
 
-    __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
+    __slots__ = (
+        "_clock",
+        "_handle",
+        "_on_error",
+        "_tasks",
+        "_transport",
+        "attempt",
+        "reflector",
+        "selection",
+        "tell",
+    )
 
     def __init__(
         self,
@@ -80,7 +90,10 @@ class ListWatch(Generic[T]):
         tell: Callable[[ListWatchResultMessage], bool],
         tasks: TaskOwner,
         clock: Clock,
+        on_error: Callable[[ApiError | None], None] = lambda _: None,
     ) -> None:
+        """``on_error`` gets the error of each failed request, and None when the server accepts a watch."""
+        self._on_error = on_error
         self._transport = transport
         self.selection = selection
         self.reflector = reflector
@@ -186,10 +199,13 @@ class ListWatch(Generic[T]):
                 )
             else:
                 self._store_watch_handle(attempt, await self._transport.watch(request, attempt))
+                self._on_error(None)
         except Exception as error:  # noqa: BLE001  # retried like any other failure
             if not isinstance(error, ApiError):
                 _LOG.exception("list or watch failed", resource=selection.resource.group_resource)
                 error = ApiError(500, INTERNAL_ERROR, str(error))
+            if not is_resource_version_too_old(error):
+                self._on_error(error)
             self.tell(
                 ListWatchResultMessage(
                     attempt, self._handle_list_failed if lists else self._handle_watch_failed, error

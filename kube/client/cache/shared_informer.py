@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, Generic
 
+from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.concurrency.checkpoints import checkpoint
@@ -50,6 +51,8 @@ class SharedInformer(Generic[T]):
     ) -> None:
         self.has_synced = False
         """Whether the initial list is in the cache and all listeners have received it."""
+        self.error: ApiError | None = None
+        """Why the last list or watch request failed, or None if the cache follows the server."""
         self._transport = transport
         self._clock = clock
         self._indexer: Indexer[T] = Indexer()
@@ -123,6 +126,7 @@ class SharedInformer(Generic[T]):
                 tell=self._enqueue_message,
                 tasks=tasks,
                 clock=self._clock,
+                on_error=self._set_error,
             )
             stream.start()
             try:
@@ -130,6 +134,9 @@ class SharedInformer(Generic[T]):
                     await self._dispatch(stream, await self._next_message(stream))
             finally:
                 stream.stop()
+
+    def _set_error(self, error: ApiError | None) -> None:
+        self.error = error
 
     async def clear_cache(self) -> None:
         """Removes all objects from the cache and notifies the listeners. Call this only after the informer
