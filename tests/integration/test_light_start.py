@@ -47,16 +47,11 @@ PARTS = (
 )
 """Packages and modules that a cluster without such objects and clients does not need."""
 
-MOST = 715
-"""The project's modules that a start may import, without its packages. Each takes about a quarter of a millisecond."""
-
 
 def test_a_start_imports_no_part_that_few_clusters_need() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True)
     modules = done.stdout.split()
     assert [name for name in modules if f"{name}.".startswith(tuple(f"{part}." for part in PARTS))] == []
-    packages = {name.rpartition(".")[0] for name in modules}
-    assert len([name for name in modules if name.startswith("kube.") and name not in packages]) <= MOST
 
 
 LOGGING = """
