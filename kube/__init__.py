@@ -8,6 +8,7 @@ from kube.base.exports import ImportSuggestionFinder, lazy_exports
 from kube.base.version import VERSION
 
 if TYPE_CHECKING:
+    from kube.actors.embedded_store import EmbeddedStore, open_store
     from kube.apimachinery.config_files import ConfigurationError
     from kube.apimachinery.errors import (
         AlreadyExistsError,
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from kube.apiserver.audit.options import AuditOptions
     from kube.apiserver.authentication.options import AuthenticationOptions
     from kube.apiserver.authorization.options import AuthorizationOptions
-    from kube.apiserver.server import ListenError
+    from kube.base.errors import ListenError
     from kube.client.cache.informer import Informer
     from kube.client.classes.model import (
         CustomResource,
@@ -75,6 +76,7 @@ else:
         "Dashboard": "kube.dashboard.server",
         "DataDirectoryError": "kube.store.wal.disk",
         "ElectionConfig": "kube.client.leaderelection.candidate",
+        "EmbeddedStore": "kube.actors.embedded_store",
         "Etcd3Config": "kube.etcd.client.config",
         "ForbiddenError": "kube.apimachinery.errors",
         "ImageRule": "kube.cri.programs.rules",
@@ -83,7 +85,7 @@ else:
         "Kubeconfig": "kube.client.kubeconfig.kubeconfig",
         "KubeconfigError": "kube.client.errors",
         "KubeletConfig": "kube.kubelet.config",
-        "ListenError": "kube.apiserver.server",
+        "ListenError": "kube.base.errors",
         "Model": "kube.client.classes.model",
         "NotFoundError": "kube.apimachinery.errors",
         "PodProgram": "kube.cri.programs.program",
@@ -99,12 +101,13 @@ else:
         "from_dict": "kube.sdk.convert",
         "list_type": "kube.client.classes.model",
         "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
+        "open_store": "kube.actors.embedded_store",
         "simulate": "kube.simulation.scenario.run",
         "to_dict": "kube.sdk.convert",
         "to_yaml": "kube.sdk.convert",
         "write_kubeconfig": "kube.client.kubeconfig.kubeconfig:write",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "AlreadyExistsError",
@@ -124,6 +127,7 @@ __all__ = [
     "Dashboard",
     "DataDirectoryError",
     "ElectionConfig",
+    "EmbeddedStore",
     "Etcd3Config",
     "ForbiddenError",
     "ImageRule",
@@ -149,6 +153,7 @@ __all__ = [
     "from_dict",
     "list_type",
     "load_kubeconfig",
+    "open_store",
     "simulate",
     "to_dict",
     "to_yaml",

@@ -189,7 +189,7 @@ else:
         "WorkloadAnswer": "kube.why.workloads:Workload",
         "WorkloadResult": "kube.simulation.scenario.result",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "ActivateController",

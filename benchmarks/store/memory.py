@@ -9,7 +9,7 @@ from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
 from benchmarks.processes import megabytes, require_linux
-from benchmarks.store.members import local_store
+from benchmarks.store.members import open_store
 from benchmarks.store.puts import settled
 
 DESCRIPTION = (
@@ -26,7 +26,7 @@ def value(number: int, size: int) -> bytes:
 
 async def fill(replicas: int, keys: int, size: int) -> float:
     """Returns the bytes per key, excluding the value."""
-    async with local_store(replicas) as store:
+    async with open_store(replicas=replicas) as store:
         numbers = iter(range(keys))
         gc.collect()
         before = megabytes()

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import random
 import time
 from argparse import Namespace
 from pathlib import Path
@@ -12,19 +11,17 @@ import uvloop
 from benchmarks.harness import Parser, Report, timed
 from benchmarks.processes import KUBE, directory, free_port, process
 from benchmarks.store.extras import require_extras
-from benchmarks.store.members import local_store
+from benchmarks.store.members import open_store
 from benchmarks.store.memory import value
 from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
-from kube.store.wal.directory import open_store
 
 DESCRIPTION = "The directory is filled and closed before timing starts. Checked: the number of keys."
 CLIENTS = 512
 
 
 async def fill(path: Path, replicas: int, keys: int, size: int) -> None:
-    opened = open_store(path, replicas, random.Random(1))
-    async with local_store(replicas, opened) as store:
+    async with open_store(path, replicas=replicas) as store:
         numbers = iter(range(keys))
 
         async def client() -> None:
@@ -32,7 +29,6 @@ async def fill(path: Path, replicas: int, keys: int, size: int) -> None:
                 await store.put(b"/bench/%08d" % number, value(number, size))
 
         await asyncio.gather(*(client() for _ in range(CLIENTS)))
-    opened.close()
 
 
 def forget(path: Path) -> None:

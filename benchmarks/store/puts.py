@@ -2,11 +2,10 @@
 
 import asyncio
 import gc
-import random
 import time
 from argparse import Namespace
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from itertools import product
 from typing import Any
 
@@ -14,11 +13,10 @@ from benchmarks.harness import Parser, Report
 from benchmarks.loops import run_as_kube_up
 from benchmarks.processes import directory
 from benchmarks.results import Row
-from benchmarks.store.members import local_store
+from benchmarks.store.members import open_store
 from kube.store.kv import Compare, CompareResult, CompareTarget, Put, Range, Txn
 from kube.store.local import LocalStore
 from kube.store.member import Member
-from kube.store.wal.directory import open_store
 
 DESCRIPTION = (
     "Closed loop, with keys of 20 B. Each run begins with an empty store, and a leader is elected before timing "
@@ -77,11 +75,10 @@ async def measure(options: Namespace, op: str, size: int, clients: int) -> float
     """Returns the seconds for ``ops_each`` operations by one client, or eight times as many in total by several."""
     each: int = options.ops_each if clients == 1 else max(1, options.ops_each * 8 // clients)
     with ExitStack() as stack:
-        opened = None
+        path = None
         if options.directory is not None:
             path = stack.enter_context(directory(options.directory)) / "data"
-            opened = stack.enter_context(closing(open_store(path, options.replicas, random.Random(1))))
-        async with local_store(options.replicas, opened) as store:
+        async with open_store(path, replicas=options.replicas) as store:
             value = b"x" * size
             await work([Client(store, 99_999, value)], OPS[op], 200)
             await store.delete_range(b"/", b"0")

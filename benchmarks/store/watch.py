@@ -7,7 +7,7 @@ import time
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
-from benchmarks.store.members import local_store
+from benchmarks.store.members import open_store
 from kube.store.kv import WatchStream, prefix_end
 from kube.store.local import LocalStore
 
@@ -49,7 +49,7 @@ async def write(store: LocalStore, readers: list[Reader], writes: int) -> tuple[
 
 async def measure(watches: int, writes: int) -> tuple[float, float]:
     """Returns the medians of the results of ``write``."""
-    async with local_store(3) as store:
+    async with open_store(replicas=3) as store:
         readers = [Reader(await store.watch(PREFIX, prefix_end(PREFIX))) for _ in range(watches)]
         gc.collect()
         acknowledged, delivered = await write(store, readers, writes)

@@ -66,7 +66,7 @@ else:
         "because": "kube.base.cause",
         "own_key": "kube.controllers.framework.interface",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "Actor",

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from kube.actors.controller import AddAfter, ControllerActor, Synced
 from kube.actors.controller import Message as ControllerMessage
+from kube.actors.host_controller import GuardedController
 from kube.actors.informer import Informer, InformerFactory
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
@@ -19,8 +20,9 @@ from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
-from kube.base.callbacks import require_non_async_function
+from kube.base.callbacks import is_host_code, require_non_async_function
 from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.host_tasks import call_async_host_function
 from kube.base.concurrency.offload import offload
 from kube.base.logging import USER, get_logger
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
@@ -92,7 +94,7 @@ async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[
             number, call = pending.popleft()
             await checkpoint(queue="controllers")
             try:
-                results[number] = await call()
+                results[number] = await call_async_host_function(call)
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
                 results[number] = error
 
@@ -298,6 +300,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
 
         def create_actor() -> ControllerActor:
             controller = initializer(environment)
+            if is_host_code(controller):
+                controller = GuardedController(controller)
             self._running[name] = controller, store
             changes = WatchHandlerRetrier(controller, self.informers, enqueue_after)
             # Requeue the keys that were waiting for the cache when the actor restarted. If such a key's

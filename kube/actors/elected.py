@@ -159,7 +159,7 @@ class LeaderElectedRunner(Actor[None]):
         system = self.context.system
         transport = LeaderGatedTransport(self._transport, self._elector)
         try:
-            ref = await system.start(lambda: self._make(transport), name=self._component)
+            ref = await system.components.start(lambda: self._make(transport), name=self._component)
         except ActorStoppedError:
             self._finished = True
             return

@@ -28,6 +28,9 @@ from typing import (
     get_origin,
 )
 
+from msgspec import Struct
+from msgspec.structs import force_setattr
+
 P = ParamSpec("P")
 C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., None])
@@ -156,6 +159,44 @@ def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conver
     raise TypeError(f"{owner}: {why}")
 
 
+def coerce_fields(options: Struct, /, **conversions: Callable[[Any], Any]) -> None:
+    """Checks a Struct that a program has built, as ``coerce_argument`` would. Raises TypeError."""
+    for parameter in _list_parameters(type(options)):
+        name = parameter.name
+        value = getattr(options, name)
+        if value is parameter.default or type(value) is parameter.annotation:
+            continue
+        forms = _union_members(parameter.annotation)
+        if str in forms and isinstance(value, os.PathLike) and name not in conversions:
+            value = os.fspath(value)
+        elif int in forms and isinstance(value, Real) and value % 1 == 0:
+            value = int(cast("float", value))
+        elif forms == [bool] and isinstance(value, int):
+            value = bool(value)
+        force_setattr(options, name, coerce_argument(type(options).__name__, parameter, value, conversions))
+
+
+@cache
+def _list_parameters(cls: Any) -> list[inspect.Parameter]:
+    annotations: dict[str, Any] = {}
+    for base in reversed(cls.__mro__):
+        annotations |= inspect.get_annotations(base)
+    names = cls.__struct_fields__
+    defaults = dict(zip(reversed(names), reversed(cls.__struct_defaults__), strict=False))
+    kind = inspect.Parameter.KEYWORD_ONLY
+    return [
+        inspect.Parameter(name, kind, default=defaults.get(name, ...), annotation=annotations[name])
+        for name in names
+    ]
+
+
+def require_positive(options: object, *names: str) -> None:
+    """Raises ValueError unless these attributes are greater than 0. A period of 0 would be a busy loop."""
+    for name in names:
+        if not (value := getattr(options, name)) > 0:
+            raise ValueError(f"{name} must be greater than 0, not {value}")
+
+
 def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
     """A class decorator that type-checks the arguments of all public methods, including inherited ones. Each
     keyword names an argument, and gives a function that converts its value if the type is wrong.
@@ -238,7 +279,7 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
         found = (
             _type_error_message(f"the values of {path}", each, get_args(form)[1]) for each in value.values()
         )
-    elif get_origin(form) in (Sequence, Collection):
+    elif get_origin(form) in (Sequence, Collection) or get_args(form)[1:] == (...,):
         found = (
             _type_error_message(f"{path}[{index}]", each, get_args(form)[0])
             for index, each in enumerate(value)

@@ -6,8 +6,9 @@ from typing import Final, TypeVar
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.reload_metrics import ReloadMetrics
+from kube.base.callbacks import call_host_function
 from kube.base.clock import Clock
-from kube.base.logging import get_logger
+from kube.base.logging import USER, get_logger
 from kube.base.metrics import Metrics
 
 T = TypeVar("T")
@@ -45,13 +46,13 @@ async def reload_on_change(
     The ``use`` callback applies a new version. It raises ConfigurationError if the change requires a restart,
     and ConnectionError if it should be retried.
     """
-    log, known, reloads = get_logger(__name__), "", ReloadMetrics(metrics, name, clock)
+    log, known, reloads = get_logger(USER), "", ReloadMetrics(metrics, name, clock)
     pending: T | None = None
     while True:
         await clock.sleep(_POLL_SECONDS if pending is None else _RETRY_SECONDS)
         problem, found, pending = "", pending, None
         try:
-            if (found := changes() or found) is not None:
+            if (found := call_host_function(changes) or found) is not None:
                 await use(found)
                 log.info("configuration has changed", configuration=name)
                 reloads.record_reload(failed=False)
@@ -59,6 +60,8 @@ async def reload_on_change(
             problem = str(error)
         except OSError as error:
             problem, pending = str(error), found
+        except Exception as error:  # noqa: BLE001  # a program may pass its own function
+            problem = repr(error)
         if problem and problem != known:
             log.error("failed to reload configuration", configuration=name, error=problem)
             reloads.record_reload(failed=True)

@@ -77,7 +77,8 @@ class LocalTransport:
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         watch = _LocalWatch(self._watches, sink)
-        watch.attach_watch_handle(await self._backend.watch(request, self.user, watch))
+        user = _controller_user(request.service_account) if request.service_account else self.user
+        watch.attach_watch_handle(await self._backend.watch(request, user, watch))
         if self._closed:
             watch.cancel_and_notify()
         return watch

@@ -13,7 +13,7 @@ from kube.apiserver.http.messages import Handler
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
-from kube.base.errors import PicklableError
+from kube.base.errors import ListenError
 
 _HANDSHAKE_SECONDS: Final = 10.0
 _TLS_SHUTDOWN_SECONDS: Final = 0.5
@@ -21,13 +21,7 @@ _TLS_SHUTDOWN_SECONDS: Final = 0.5
 _BACKLOG: Final = 1024
 
 
-class ListenError(PicklableError):
-    """The server cannot listen on the address. The message is a single line intended for the user."""
-
-    def __init__(self, host: str, port: int, why: str) -> None:
-        super().__init__(f"cannot listen on {host}:{port}: {why}")
-        self.host = host
-        self.port = port
+__all__ = ("ListenError", "Server")
 
 
 class Server:

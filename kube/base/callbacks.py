@@ -13,6 +13,8 @@ from functools import partial
 from types import FunctionType, MethodType
 from typing import Any, Final, TypeVar
 
+from kube.base.errors import HostFunctionError
+
 T = TypeVar("T")
 
 _ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -43,7 +45,7 @@ def call_host_function(function: Callable[..., T], *arguments: Any) -> T:
 
 
 def to_exception(error: BaseException) -> Exception:
-    """Wraps an error such as SystemExit or CancelledError in a RuntimeError.
+    """Wraps an error such as SystemExit or CancelledError in a HostFunctionError.
 
     Raises the error instead if it comes from a signal, because Ctrl-C is meant for the whole program.
     """
@@ -51,7 +53,7 @@ def to_exception(error: BaseException) -> Exception:
         return error
     if _is_from_signal(error):
         raise error
-    wrapped = RuntimeError(f"the function raised {error!r}")
+    wrapped = HostFunctionError(f"the function raised {error!r}")
     wrapped.__cause__ = error
     return wrapped
 
@@ -65,3 +67,11 @@ def _is_from_signal(error: BaseException) -> bool:
     functions = [each.func if isinstance(each, partial) else each for each in handlers]
     codes = {getattr(each, "__code__", None) for each in functions}
     return any(frame.f_code in codes for frame, _ in traceback.walk_tb(error.__traceback__))
+
+
+def is_host_code(target: object) -> bool:
+    """Returns whether a function or an object's class is defined outside this package. The project's own code
+    skips the boundary on hot paths.
+    """
+    plain = target.func if isinstance(target, partial) else target
+    return not str(getattr(plain, "__module__", "")).startswith("kube.")

@@ -1,4 +1,4 @@
-"""A base class for exceptions whose constructor takes arguments other than the message."""
+"""Errors that several layers share, and a base class that makes them picklable."""
 
 from typing import Any
 
@@ -14,3 +14,26 @@ def _unpickle_error(cls: type[PicklableError], args: tuple[Any, ...]) -> Picklab
     error = cls.__new__(cls)
     error.args = args
     return error
+
+
+class HostFunctionError(RuntimeError):
+    """A user's function has raised something that is not an ``Exception``, which is the ``__cause__``."""
+
+
+class ListenError(PicklableError):
+    """The server cannot listen on the address. The message is a single line intended for the user."""
+
+    def __init__(self, host: str, port: int, why: str) -> None:
+        super().__init__(f"cannot listen on {host}:{port}: {why}")
+        self.host = host
+        self.port = port
+
+
+def require_address(name: str, given: object) -> None:
+    """Raises TypeError unless ``given`` is None, or a host and a port. Raises ValueError for an invalid port."""
+    match given:
+        case (str(), int(port)) if not 0 <= port <= 65535:
+            raise ValueError(f"the port of {name} is 0 to 65535, not {port}")
+        case None | (str(), int()):
+            return
+    raise TypeError(f'{name} is a host and a port, as in {name}=("127.0.0.1", 0), not {given!r}')

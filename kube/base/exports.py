@@ -26,8 +26,10 @@ _TYPE_MODULE_GUESSES: Final = ("kube.models", "kube.objects", "kube.resources")
 """Where other clients have their API types."""
 
 
-def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:
-    """Return the ``__getattr__`` of a package.
+def lazy_exports(
+    package: str, origins: Mapping[str, str]
+) -> tuple[Callable[[str], Any], Callable[[], list[str]]]:
+    """Return the ``__getattr__`` and ``__dir__`` of a package.
 
     ``origins`` maps each public name to the module that defines it. Use ``module:name`` if it has a different
     name there.
@@ -40,7 +42,10 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
         module, _, original = origins[name].partition(":")
         return getattr(import_module(module), original or name)
 
-    return get_attribute
+    def list_attributes() -> list[str]:
+        return [*origins, *(name for name in vars(import_module(package)) if name.startswith("__"))]
+
+    return get_attribute, list_attributes
 
 
 class ImportSuggestionFinder:

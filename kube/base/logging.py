@@ -13,6 +13,7 @@ from collections.abc import Mapping, MutableMapping
 from typing import IO, Any, Final
 
 from kube.base.cause import CURRENT
+from kube.base.errors import HostFunctionError
 
 ROOT: Final = "kube"
 
@@ -35,6 +36,9 @@ class _LastResortLogHandler(logging.Handler):
 def _is_from_user_code(record: logging.LogRecord) -> bool:
     """Returns whether user code (an actor, handler or plugin) logged the record or raised its exception."""
     if record.name == USER or not record.pathname.startswith(_PACKAGE):
+        return True
+    error = record.exc_info[1] if record.exc_info else None
+    if isinstance(error, HostFunctionError):
         return True
     frames = traceback.walk_tb(record.exc_info[2] if record.exc_info else None)
     packages = {frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in frames}

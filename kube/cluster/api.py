@@ -131,7 +131,7 @@ class ClusterApiServer:
             )
             return self._server
 
-        await system.start(create_server, name="api-server")
+        await system.components.start(create_server, name="api-server")
         self._make_client = lambda: self._new_client(system, find_kubelet, documents)
 
     async def _resolve_feature_gates(self, store: Store) -> EnabledFeatureGates:

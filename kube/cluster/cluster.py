@@ -31,7 +31,7 @@ from kube.base.cache import clear_memoized_caches
 from kube.base.chance import SeededRandom
 from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
 from kube.base.concurrency.offload import import_in_thread
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner, wait_despite_cancellation
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
 from kube.client.interface import Transport
@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from kube.apimachinery.durations import Span
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.cluster import copies
+    from kube.cluster import copies, manifests
     from kube.cluster.host_access import HostPortPublisher
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.kubelet.simulated.node_failures import FailureKind
@@ -71,6 +71,7 @@ if TYPE_CHECKING:
     from kube.tracing.tracing import ClusterTracing
 else:
     copies = LazyModule("kube.cluster.copies")
+    manifests = LazyModule("kube.cluster.manifests")
 
 __all__ = ("Cluster", "ClusterConfig")
 
@@ -88,8 +89,8 @@ class Cluster:
     If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
     continues.
 
-    Takes the fields of :class:`ClusterConfig` as arguments. Raises ``kube.apiserver.server.ListenError`` if
-    it can't listen on the address, ``kube.store.wal.disk.DataDirectoryError`` if it can't use the data
+    Takes the fields of :class:`ClusterConfig` as arguments. Raises ``ListenError`` if
+    it can't listen on the address, ``DataDirectoryError`` if it can't use the data
     directory, and ``kube.ConfigurationError`` for mistakes in a configuration.
     """
 
@@ -141,10 +142,19 @@ class Cluster:
             raise
         try:
             if self.config.manifests is not None:
-                await self.client.apply(self.config.manifests)
+                await self._apply_manifests()
         except BaseException:
             await self.stop()
             raise
+
+    async def _apply_manifests(self) -> None:
+        config = self.config
+        if config.data_dir is None and config.store is None:
+            await self.client.apply(config.manifests)
+        else:
+            await manifests.apply_changed_manifests(
+                self.client, self.store, config.manifests, has_data=self._steps.has_data
+            )
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
@@ -159,6 +169,7 @@ class Cluster:
             self._tracing = ClusterTracing(options, get_non_jumping_clock(clock), rng.fork("traces"), metrics)
             causes = self._tracing.causes
         system = self._system = ActorSystem(clock=guard, rng=rng, metrics=metrics, causes=causes)
+        system.isolate_application()
         # These lazy imports would block the host program's event loop for over 100 ms.
         await import_in_thread(
             *(("kube.actors.scheduler.actor",) if config.scheduler else ()),
@@ -251,29 +262,23 @@ class Cluster:
         await wait_until_usable(steps, system, self.reader, self._controllers, configs)
 
     async def stop(self) -> None:
-        """Stop everything, within two seconds. Idempotent.
+        """Stop everything. The pods' programs get two seconds to clean up, and then so do the application's
+        actors. Idempotent.
 
-        If the caller is cancelled, shutdown completes before CancelledError is raised. Raises
-        StopTimeoutError if an actor ignored its cancellation.
+        If the caller is cancelled, shutdown completes before CancelledError is raised. If the cluster has
+        failed, raises the cause, unless ``wait`` already has. Raises StopTimeoutError if an actor ignored its
+        cancellation.
         """
         if self._stop_task is None:
             self._stop_task = TaskOwner("cluster", on_error=lambda *_: None).start(self._stop(), name="stop")
-        ending, cancelled = self._stop_task, False
-        while not ending.done():
-            try:
-                await asyncio.shield(ending)
-            except asyncio.CancelledError:
-                cancelled = True
-            except Exception:  # noqa: BLE001  # re-raised by result() below
-                break
-        self._stop_task = None
-        if cancelled:
-            raise asyncio.CancelledError
-        ending.result()
+        try:
+            await wait_despite_cancellation(self._stop_task)
+        finally:
+            self._stop_task = None
 
     async def _stop(self) -> None:
         """Stop all parts in the reverse order of their start, even if one of them fails to stop."""
-        system, self._system = self._system, None
+        system = self._system
         components, self._components = self._components, None
         machines = self._machines
         async with AsyncExitStack() as parts:
@@ -301,6 +306,12 @@ class Cluster:
                 # could become leader through this API server, which is about to stop.
                 parts.push_async_callback(self.loopback.instance.stop_http)
             parts.push_async_callback(self._api.aclose)
+            parts.callback(self._forget_parts)
+            # The host's code stops while it can still use the client and the store.
+            if system is not None:
+                parts.push_async_callback(system.stop_application)
+            if machines is not None:
+                parts.push_async_callback(machines.stop_programs)
             if system is not None:
                 # Stop the kubelets first, so that the rest of the shutdown doesn't wait behind thousands of
                 # busy nodes.
@@ -308,9 +319,13 @@ class Cluster:
             if machines is not None:
                 parts.push_async_callback(machines.stop_failure_injection)
             parts.push_async_callback(self._steps.aclose)
-            self._store = self._session = self._guard = self._tracing = self._host_access = None
+        if system is not None and system.failure is not None and not system.has_raised_failure:
+            raise system.failure
         if components is not None and components.detector is not None:
             components.detector.verify()
+
+    def _forget_parts(self) -> None:
+        self._system = self._store = self._session = self._guard = self._tracing = self._host_access = None
 
     async def __aenter__(self) -> Self:
         await self.start()

@@ -18,6 +18,7 @@ from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULE
 from kube.apiserver.authentication.legacy_tokens import sign_legacy_token
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
+from kube.base.paths import expand_path
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.cluster.api import ClusterApiServer
@@ -93,9 +94,9 @@ class ClusterComponents:
             return LeaderElectedRunner(name, make, self._transport(name, user), candidacy)
 
         self._running[name] = (
-            await system.start(create_without_election, name=name)
+            await system.components.start(create_without_election, name=name)
             if candidacy is None
-            else await system.start(create_leader_elected_runner, name=f"{name}-election")
+            else await system.components.start(create_leader_elected_runner, name=f"{name}-election")
         )
 
     async def stop(self, system: ActorSystem, name: str) -> None:
@@ -169,14 +170,14 @@ def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfigurati
     source = config.scheduler_config
     if source is None and not config.scheduler_plugins:
         return None
+    from kube.actors.scheduler.host_plugins import guard_plugin_factory  # noqa: PLC0415  # lazy import: imports NumPy
     from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # lazy import: most clusters have the default scheduler
 
+    plugins = {name: guard_plugin_factory(each) for name, each in config.scheduler_plugins.items()}
     if isinstance(source, (str, Path)):
-        found = load_scheduler_config(
-            Path(source).expanduser().read_bytes(), config.scheduler_plugins, str(source)
-        )
+        found = load_scheduler_config(expand_path(source).read_bytes(), plugins, str(source))
     else:
-        found = load_scheduler_config(source, config.scheduler_plugins)
+        found = load_scheduler_config(source, plugins)
     for warning in found.warnings:
         get_logger(__name__).warning(warning)
     return found

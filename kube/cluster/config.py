@@ -2,7 +2,7 @@
 
 import inspect
 import os
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from ipaddress import ip_network
 from itertools import count
@@ -20,7 +20,9 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.arguments import (
     Conversions,
     coerce_argument,
+    coerce_fields,
     identity_converter,
+    require_positive,
     unknown_argument_error,
 )
 from kube.apiserver.audit.options import AuditOptions
@@ -29,9 +31,12 @@ from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.coordination.control_planes import IN_STORE_PROCESS
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.clock import Clock, LoopClock
+from kube.base.errors import require_address
 from kube.base.logging import get_logger
+from kube.base.paths import pin_path
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
+from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
@@ -101,7 +106,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     cluster. The new cluster runs in memory. It has the snapshot's nodes, and ``nodes`` can add more.
     """
     manifests: Any = None
-    """Manifests to apply during startup, in any form that ``Client.apply`` accepts."""
+    """Manifests to apply during startup, in any form that ``Client.apply`` accepts. After a restart, only
+    the objects whose manifest has changed are applied.
+    """
     listen: tuple[str, int] | None = None
     """Host and port for HTTPS, with port 0 for a free one. By default no socket is opened."""
     etcd_listen: tuple[str, int] | None = None
@@ -216,9 +223,14 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """Whether Services of type LoadBalancer get an address. With real nodes, the address is reachable from
     this host.
     """
-    programs: Sequence[ImageRule] | Sequence[Mapping[str, Any]] | File = ()
-    """Host programs or coroutines to run for simulated pods with matching images. Also set ``listen``, so
-    that they can reach the API.
+    programs: (
+        Sequence[ImageRule]
+        | Mapping[str, Callable[[PodProgram], Awaitable[object]]]
+        | Sequence[Mapping[str, Any]]
+        | File
+    ) = ()
+    """Host programs or coroutines to run for simulated pods with matching images: rules, or a dict that maps
+    images to coroutine functions. A host program needs ``listen`` to reach the API.
     """
     host_images: Sequence[str] = ()
     """Images whose containers use this host's file system and virtual environment instead of the image's
@@ -258,14 +270,12 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise ValueError("the copy of a snapshot is in memory: leave out data_dir and store")
         if isinstance(cast("object", self.nodes), str | float):
             raise TypeError(f"nodes is a whole number, as in nodes=3, not {self.nodes!r}")
-        for name, address in (("listen", self.listen), ("etcd_listen", self.etcd_listen)):
-            if not _is_address(address):
-                raise TypeError(
-                    f'{name} is a host and a port, as in {name}=("127.0.0.1", 0), not {address!r}'
-                )
+        require_address("listen", self.listen)
+        require_address("etcd_listen", self.etcd_listen)
         for name, parameter in CLUSTER_CONFIG_SIGNATURE.parameters.items():
             if (value := getattr(self, name)) is not parameter.default:
                 force_setattr(self, name, coerce_argument("Cluster", parameter, value, _LENIENT_CONVERSIONS))
+        self._check_values()
         if isinstance(self.clock, LoopClock):
             outside = {
                 "data_dir": self.data_dir is not None,
@@ -273,6 +283,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 "listen": self.listen is not None,
                 "etcd_listen": self.etcd_listen is not None,
                 "runtime": self.runtime != RUNTIMES[0],
+                "programs with a command": any(rule.command for rule in self.image_rules),
             }
             if used := [name for name, is_used in outside.items() if is_used]:
                 raise ValueError(
@@ -300,6 +311,17 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             raise TypeError(
                 f"a store is an etcd's URL, an Etcd3Config or an object with kube.store.kv.Store's methods, not {self.store!r}"
             )
+
+    def _check_values(self) -> None:
+        require_positive(self, "max_events", "node_monitor_period", "node_monitor_grace_period")
+        for name in ("data_dir", "image_dir"):
+            if (path := getattr(self, name)) is not None:
+                force_setattr(self, name, pin_path(name, path))
+        users = cast("Mapping[str, UserInfo]", self.tokens or {}).values()
+        access = (self.authentication, self.authorization, self.audit, *users)
+        for options in (*access, self.tuning, self.leader_election, self.tracing, self.store):
+            if isinstance(options, Struct):
+                coerce_fields(options)
 
     def _validate_node_groups(self) -> None:
         if self.node_groups:
@@ -378,6 +400,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise ValueError(
                     "simulated nodes have no ports to publish: choose a runtime with real containers, such as auto"
                 )
+
+    @property
+    def image_rules(self) -> Sequence[ImageRule]:
+        """The ``programs`` argument, parsed into rules."""
+        return cast("Sequence[ImageRule]", self.programs)
 
     @property
     def script(self) -> ClusterScript | None:
@@ -529,13 +556,6 @@ def _is_unparsed_config_value(name: str, given: object) -> bool:
     if isinstance(given, str):
         return bool(given) and name != "tracing"
     return isinstance(given, os.PathLike) or (isinstance(given, Mapping) and name != "tokens")
-
-
-def _is_address(given: object) -> bool:
-    match given:
-        case None | (str(), int()):
-            return True
-    return False
 
 
 def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:

@@ -28,11 +28,12 @@ from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target, normalize_url
 from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.logging import get_logger
+from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.client.errors import KubeconfigError
 from kube.client.http.identity import basic_auth_header
 from kube.client.kubeconfig import kubeconfig
-from kube.cri.programs.rules import parse_rules
+from kube.cri.programs.rules import ImageRule, parse_rules
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.tracing import configuration as tracing
 
@@ -50,16 +51,18 @@ error messages.
 def _load_config_from_mapping_or_file(given: Given, name: str, reader: Reader[T]) -> T:
     if isinstance(given, Mapping):
         return reader(given, name)
-    return reader(Path(given).expanduser().read_bytes(), os.fspath(given))
+    return reader(expand_path(given).read_bytes(), os.fspath(given))
 
 
 def _read_config_and_poll_changes(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
     """Parses a configuration. For a file, also returns a function that polls the file for changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
-    path = Path(given).expanduser()
+    path = expand_path(given)
     data = path.read_bytes()
-    return reader(data, str(path)), make_file_poller(path, data, lambda new: reader(new, str(path)))
+    return reader(data, str(path)), make_file_poller(
+        path.absolute(), data, lambda new: reader(new, str(path))
+    )
 
 
 def _read_static_token_users(given: Given) -> object:
@@ -70,6 +73,8 @@ def _read_static_token_users(given: Given) -> object:
 
 
 def _read_image_program_rules(given: Any) -> object:
+    if isinstance(given, Mapping):
+        return tuple(ImageRule(image=image, run=run) for image, run in given.items())
     return (
         parse_rules(given, "programs")
         if isinstance(given, list | tuple)
@@ -106,7 +111,7 @@ def _read_key_from_file_or_pem(given: bytes | str | os.PathLike[str], reader: Ca
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
     else:
-        source, data = os.fspath(given), Path(given).expanduser().read_bytes()
+        source, data = os.fspath(given), expand_path(given).read_bytes()
     try:
         return reader(data)
     except ValueError as error:
@@ -166,7 +171,7 @@ def read_authorization_options(given: Given) -> AuthorizationOptions:
 
 def _read_webhook_kubeconfig(path: str | os.PathLike[str]) -> Target:
     try:
-        return load_webhook_target(Path(path).expanduser())
+        return load_webhook_target(expand_path(path))
     except KubeconfigError as error:
         raise ConfigurationError(str(error) if str(path) in str(error) else f"{path}: {error}") from None
 

@@ -78,11 +78,11 @@ class HostPortPublisher:
         recorder = self._machines.shared.broadcaster.recorder(_COMPONENT)
         make = partial(LoadBalancers, recorder=recorder, nodes=self._nodes if self._has_real_nodes else None)
         if candidacy is not None and self._config.is_store_shared:
-            self._system.spawn(
+            self._system.components.spawn(
                 lambda: LeaderElectedRunner(NAME, make, transport, candidacy), name=f"{NAME}-election"
             )
         else:
-            self._system.spawn(lambda: make(transport), name=NAME)
+            self._system.components.spawn(lambda: make(transport), name=NAME)
 
     async def aclose(self) -> None:
         await self._ports.aclose()

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar
 
 from msgspec.structs import replace
 
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from kube.actors.node.failures import NodeFailureInjector
     from kube.actors.node.fake_nodes import FakeNodeManager
     from kube.actors.node.kubelet_api import KubeletApi
-    from kube.cri.programs.rules import ImageRule
     from kube.cri.programs.runner import HostProgramRunner
 
 T = TypeVar("T", Node, Pod)
@@ -305,6 +304,10 @@ class ClusterNodes:
         if self._failures is not None:
             await self._failures.aclose()
 
+    async def stop_programs(self) -> None:
+        if self._programs is not None:
+            await self._programs.stop_all()
+
     async def aclose(self) -> None:
         """Stops all containers, and then the host programs."""
         try:
@@ -324,7 +327,7 @@ def _create_host_program_runner(
         return None
     from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
-    return HostProgramRunner(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
+    return HostProgramRunner(config.image_rules, system.clock, api.get_url_and_ca)
 
 
 def describe_container_runtime(

@@ -2,15 +2,18 @@
 
 import ipaddress
 from collections.abc import Iterator, Mapping
-from typing import Final
+from typing import Any, Final
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from kube.api.helpers.resource_names import is_integer_resource
 from kube.api.types.core_v1 import NodeStatus, Taint
-from kube.apimachinery import names
+from kube.apimachinery import names, serializer
+from kube.apimachinery.arguments import coerce_fields, require_positive
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import NANO, Quantity, QuantityError, parse_quantity
+from kube.base.paths import pin_path
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cri.interface import RuntimeHandler
 
@@ -47,6 +50,9 @@ class ExtraMount(msgspec.Struct, frozen=True):
     """The path on this host."""
     read_only: bool = False
     """Whether pods can only read the files."""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "host_path", str(pin_path("host_path", self.host_path)))
 
 
 class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -131,11 +137,24 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
         return self.node_lease_duration_seconds * 0.25
 
     def __post_init__(self) -> None:
+        coerce_fields(self, capacity=_to_amounts, reserved=_to_amounts)
+        require_positive(self, "node_lease_duration_seconds", "node_status_update_frequency")
         for problem in self._validation_errors():
             raise ValueError(f"node {self.node_name!r}: {problem}")
+        if self.static_pod_path:
+            force_setattr(self, "static_pod_path", str(pin_path("static_pod_path", self.static_pod_path)))
 
     def _validation_errors(self) -> Iterator[str]:
         yield from names.name_is_dns_subdomain(self.node_name)
+        if not 0 <= self.port <= 65535:
+            yield f"port is 0 to 65535, not {self.port}"
+        if self.node_lease_duration_seconds >= 1 << 31:
+            yield "node_lease_duration_seconds needs more than 32 bits"
+        for part in filter(None, (self.described, *self.taints)):
+            try:  # the kubelet stores these as they are
+                serializer.decode(type(part), serializer.encode(part))
+            except serializer.DecodeError as error:
+                yield f"{type(part).__name__}: {error}"
         for field, given in (("capacity", self.capacity), ("reserved", self.reserved)):
             for resource, amount in given.items():
                 try:
@@ -165,6 +184,10 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 ipaddress.ip_network(self.pod_cidr)
             except ValueError as error:
                 yield f"pod_cidr: {error}"
+
+
+def _to_amounts(given: Any) -> dict[str, str]:
+    return {resource: str(amount) for resource, amount in dict(given).items()}
 
 
 # A subclass, because a config field would let files, snapshots and API objects turn off monitoring.

@@ -28,7 +28,7 @@ else:
         "unresolvable": "kube.scheduler.framework.status",
         "unschedulable": "kube.scheduler.framework.status",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "SUCCESS",

@@ -43,7 +43,7 @@ else:
         "Weighted": "kube.cri.simulated.distributions",
         "run": "kube.simulation.loop",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "AutoscalerOptions",

@@ -3,13 +3,13 @@
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
-from pathlib import Path
 from typing import Any, Self, cast
 
 from msgspec.structs import asdict
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.paths import expand_path
 from kube.base.private_files import write_owner_only_file
 from kube.snapshots.contents import MAGIC, SnapshotContents, decode_snapshot_file, encode
 
@@ -47,7 +47,7 @@ class Snapshot:
 
         Raises SnapshotError, and OSError for a file that can't be read.
         """
-        name, path = os.fspath(path), Path(path).expanduser()
+        name, path = os.fspath(path), expand_path(path)
         try:
             with nullcontext() if path.is_dir() else path.open("rb") as file:
                 head = b"" if file is None else file.read(len(MAGIC))
@@ -73,7 +73,7 @@ class Snapshot:
 
         Raises OSError.
         """
-        write_owner_only_file(Path(path).expanduser(), bytes(self))
+        write_owner_only_file(expand_path(path), bytes(self))
 
     @property
     def settings(self) -> dict[str, Any]:

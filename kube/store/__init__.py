@@ -71,7 +71,7 @@ else:
         "WatchStream": "kube.store.kv",
         "prefix_end": "kube.store.kv",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "CompactedError",

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar, get_args, get_origin
 import msgspec
 
 from kube.store.codec import UNENCODABLE
-from kube.store.kv import Txn
+from kube.store.kv import Range, Txn
 from kube.store.requests import without_put_notes
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -20,6 +20,7 @@ INT64_LIMIT: Final = 1 << 63
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_txn = msgspec.msgpack.Decoder(Txn).decode
+_decode_range = msgspec.msgpack.Decoder(Range).decode
 _get_fields = cache(msgspec.structs.fields)
 
 
@@ -59,10 +60,17 @@ def coerce_request(request: S) -> S:
     return type(request)(**values)
 
 
+def coerce_range(request: Range) -> Range:
+    try:
+        return _decode_range(_encode(request))  # ten times as fast as coerce_request
+    except (*UNENCODABLE, msgspec.ValidationError):
+        return coerce_request(request)
+
+
 def coerce_txn(txn: Txn, notes: dict[bytes, object]) -> Txn:
     """Like ``coerce_request``, and also moves the notes of the puts to ``notes``."""
     try:
-        return _decode_txn(_encode(without_put_notes(txn, notes)))  # ten times as fast as the walk below
+        return _decode_txn(_encode(without_put_notes(txn, notes)))
     except (*UNENCODABLE, AttributeError, msgspec.ValidationError):
         notes.clear()
     return without_put_notes(_coerce_field("txn", Txn, txn), notes)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import get_logger
+from kube.base.logging import USER, get_logger
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import (
@@ -269,7 +269,7 @@ class StoreFrontend(MemberObserver, ABC):
         member.report_watch_failures()
 
     def on_watch_sink_failed(self, error: Exception) -> None:
-        self._log.error("a watch sink failed, so the watch was closed", exc_info=error)
+        get_logger(USER).error("a watch sink failed, so the watch was closed", exc_info=error)
 
     @abstractmethod
     def _update_leader(self) -> None:

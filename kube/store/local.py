@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.administration import Alarm, HashKV, MemberInfo
-from kube.store.arguments import INT64_LIMIT, coerce_request, coerce_txn, to_bytes, to_int64, to_ttl
+from kube.store.arguments import INT64_LIMIT, coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
 from kube.store.config import StoreConfig
 from kube.store.errors import (
     EmptyKeyError,
@@ -170,8 +170,8 @@ class LocalStore(RangeReader):
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
-        if not (type(request.key) is type(request.range_end) is bytes):
-            request = coerce_request(request)
+        if type(request.key) is not bytes or request != Range(request.key):
+            request = coerce_range(request)
         if not request.key:
             raise EmptyKeyError
         front = self.front

@@ -6,6 +6,7 @@ the conditional writes that follow in the log would be lost.
 
 import math
 import zlib
+from collections.abc import Callable
 from functools import cache
 from typing import Any, Final, TypeVar, get_args
 
@@ -24,7 +25,7 @@ LOST_AND_FOUND: Final = b"/lost+found/"
 _STRUCTS_WITH_ARGUMENTS: Final = (*get_args(Request), Compare, KeyValue, LeaseSnapshot, Range)
 _LONGEST_TTL: Final = 1 << 62
 
-_get_type_info = cache(inspect.type_info)
+_get_type_info: Callable[[Any], inspect.Type] = cache(inspect.type_info)
 
 
 def decode_or_repair(decoder: "msgspec.msgpack.Decoder[T]", data: bytes | memoryview) -> T:

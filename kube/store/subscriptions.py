@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable
 
 from kube.base.byte_limit import MAX_BYTES
-from kube.base.callbacks import require_non_async_function
+from kube.base.callbacks import call_host_function, require_non_async_function, to_exception
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
@@ -119,6 +119,9 @@ class Subscription:
         except Exception:
             self.over = True
             raise
+        except BaseException as error:
+            self.over = True
+            raise to_exception(error) from error
 
     def close(self, error: StoreError | None) -> None:
         """Stops the watch, sending ``error`` as the final batch if it is given. This method is idempotent."""
@@ -127,7 +130,7 @@ class Subscription:
             return
         self.over = True
         if error is not None:
-            self.sink(WatchBatch((), self.next_revision - 1, error))
+            call_host_function(self.sink, WatchBatch((), self.next_revision - 1, error))
 
 
 def create_stream(

@@ -34,7 +34,7 @@ else:
         "serving_certificate": "kube.testing.certificates",
         "shake": "kube.testing.shaking",
     }
-    __getattr__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
     "BlockingClient",

@@ -27,7 +27,7 @@ PUBLIC = (
 API_TYPES = re.compile(r"kube\.api\.types\.\w+|kube\.apimachinery\.meta\.v1")
 INTERNAL = {
     "Cluster": {"component_transport", "node_parts", "reader"},
-    "ActorSystem": {"on_actor_stopped", "on_root_failed"},
+    "ActorSystem": {"isolate_application", "stop_application", "on_actor_stopped", "on_root_failed"},
     "BlockingClient": {"__init__"},
     "Context": {"__init__"},
     "Dashboard": {"handle"},
@@ -65,6 +65,7 @@ SHOWN = {
     "ClientWatch": {"aclose", "ended", "start"},
     "Connection": {"ca", "client_certificate", "client_key", "insecure", "namespace", "server", "token"},
     "CycleState": {"annotations", "data", "read", "write"},
+    "EmbeddedStore": {"leader", "move_leader", "start_member", "stop_member"},
     "EventRecorder": ...,
     "Explanation": ...,
     "Gather": ...,

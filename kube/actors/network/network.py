@@ -105,11 +105,13 @@ class ClusterNetwork:
             upstreams=dns.parse_upstream_dns_servers(self._upstreams), service_ip=self._service_ip
         )
         listen = partial(network.listen, 53)
-        await self._system.start(lambda: dns.ClusterDns(transport, listen, settings), name=dns.NAME)
+        await self._system.components.start(
+            lambda: dns.ClusterDns(transport, listen, settings), name=dns.NAME
+        )
         self.dns_ips = (self._service_ip or network.addresses[0],)
         if self._host is not None:
             tunnels = VxlanTunnels(network.router, self._host)
-            self._system.spawn(lambda: HostRoutes(transport, tunnels), name="host-routes")
+            self._system.components.spawn(lambda: HostRoutes(transport, tunnels), name="host-routes")
 
     async def aclose(self) -> None:
         if self._network is not None:

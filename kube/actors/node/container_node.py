@@ -185,7 +185,7 @@ class ContainerNodeFactory:
                 self._folder.ensure_node_dir(_VOLUMES_DIR_NAME), router.remove_directories
             )
             if self._proxy is not None:
-                self._system.spawn(
+                self._system.components.spawn(
                     lambda: volume_reclaimer.VolumeReclaimer(transport, volumes), name=volume_reclaimer.NAME
                 )
         return self._volumes
@@ -249,13 +249,13 @@ class ContainerNode(KubeletNode):
             machine, system.clock, self.nodes.chance.fork(f"proxy of {name}")
         )
         health = ProxyHealthServer(mode, system.clock, machine)
-        self._proxy_ref = system.spawn(
+        self._proxy_ref = system.components.spawn(
             lambda: KubeProxy(proxy, name, make, health, (PRIMARY_ADDRESSES_KEYWORD,), api=api),
             name=f"kube-proxy-{name}",
         )
         client = self.nodes.client
         recorder = self.nodes.broadcaster.recorder("network-policies", name)
-        self._policies = system.spawn(
+        self._policies = system.components.spawn(
             lambda: NetworkPolicyEnforcer(
                 client.transport, name, self._load_nftables_rules, families, recorder
             ),

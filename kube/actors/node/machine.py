@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kube.actors.node.kubelet import Kubelet
+from kube.actors.runtime.cell import Supervisor
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
@@ -107,7 +108,7 @@ class KubeletNode(ABC):
 
     async def start(self, parent: ActorSystem | Context[Any]) -> Ref[Any]:
         """Starts the kubelet and waits until the Node is registered. Raises NameTakenError."""
-        self.ref = await parent.start(
+        self.ref = await _get_supervisor(parent).start(
             self._make_kubelet_factory(parent), name=f"kubelet-{self.config.node_name}"
         )
         return self.ref
@@ -116,7 +117,7 @@ class KubeletNode(ABC):
         """Starts the kubelet without waiting for it. ``first_range`` is the pod CIDR to register the Node
         with, if it is already known. Raises NameTakenError.
         """
-        self.ref = parent.spawn(
+        self.ref = _get_supervisor(parent).spawn(
             self._make_kubelet_factory(parent, first_range), name=f"kubelet-{self.config.node_name}"
         )
         return self.ref
@@ -237,3 +238,7 @@ class SimulatedNode(KubeletNode):
             self.runtime.simulate_power_loss()
         await super().kill()
         self.runtime = None
+
+
+def _get_supervisor(parent: ActorSystem | Context[Any]) -> Supervisor | Context[Any]:
+    return parent.components if isinstance(parent, ActorSystem) else parent

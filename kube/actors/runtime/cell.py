@@ -3,9 +3,10 @@ cells of the actor's children.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Container, Coroutine
 from contextvars import copy_context
 from copy import copy
+from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
 from kube.actors.runtime.ask import HANDLING, Reply
@@ -22,12 +23,13 @@ from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import ActorState, Restart, Strategy
 from kube.actors.runtime.turns import MessageDispatcher
-from kube.base.callbacks import require_non_async_function
+from kube.base.callbacks import call_host_function, is_host_code, require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.concurrency.timers import Timer
-from kube.base.logging import get_logger
+from kube.base.logging import USER, get_logger
 
 C = TypeVar("C")
 
@@ -75,7 +77,7 @@ class ActorCell:
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
         """The future that `start` is awaiting, if any."""
-        actor = factory()
+        actor = self._create_actor()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
         self.info = ActorInfo(path, type(actor).__name__, self.mailbox.capacity)
         self.ref: Ref[Any] = Ref(self.mailbox, self._stopped)
@@ -88,10 +90,17 @@ class ActorCell:
         info.high_water = max(info.high_water, depth)
         return copy(info)
 
+    def _create_actor(self) -> Behavior[Any]:
+        actor: object = call_host_function(self._factory)
+        if not isinstance(actor, Behavior):
+            raise TypeError(f"the factory of {self.path} must return an Actor, not {type(actor).__name__}")
+        return actor
+
     def _attach_actor(self, actor: Behavior[Any]) -> None:
         """Attaches a new actor instance and resets all per-instance state."""
         self.actor = actor
-        self.tasks = TaskOwner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
+        owner = HostTaskOwner if is_host_code(actor) else TaskOwner
+        self.tasks = owner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
         self.timers: list[Timer] = []
         self.children = Supervisor(self)
         self._starting: asyncio.Task[None] | None = None
@@ -113,15 +122,17 @@ class ActorCell:
         try:
             if again:
                 self.info.restarts += 1
-                self._attach_actor(self._factory())
-            waiting = self._variables.run(self.actor.on_start)
+                self._attach_actor(self._create_actor())
+            waiting = self._variables.run(call_host_function, self.actor.on_start)
         except Exception as error:  # noqa: BLE001  # any error stops the actor, and is reported
             self.fail(error)
             return
         if waiting is None:
             self._enter_running_state()
         else:
-            self._starting = self._variables.run(self.start_task, waiting, "on_start", self._on_start_done)
+            self._starting = self._variables.run(
+                self.start_task, _await_hook(waiting), "on_start", self._on_start_done
+            )
 
     async def start(self, *, again: bool = False) -> None:
         """Like `start_nowait`, but waits until the actor is running, and raises the error if startup fails."""
@@ -151,9 +162,8 @@ class ActorCell:
             self.turns.start_dispatching()
 
     def start_task(
-        self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
+        self, work: Coroutine[Any, Any, Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]":
-        work = waiting if asyncio.iscoroutine(waiting) else _as_coroutine(waiting)
         task = self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
         task.add_done_callback(done, context=self._variables)
         return task
@@ -168,7 +178,7 @@ class ActorCell:
 
     def fail(self, error: BaseException, **where: str) -> None:
         """Stops handling messages and asks the supervisor to restart this actor."""
-        log = get_logger(__name__).bind(actor=self.path, **where)
+        log = get_logger(USER if is_host_code(self.actor) else __name__).bind(actor=self.path, **where)
         if self.state not in (ActorState.STARTING, ActorState.RUNNING):
             if not isinstance(error, UnrecoverableError):
                 log.warning("actor failed again while it stopped", exc_info=error)
@@ -227,6 +237,7 @@ class ActorCell:
                 await self.tasks.aclose()
         except TimeoutError:
             self.system.left_over.append(self.path)
+            await abort_tasks(self.tasks.running())
         await self.children.close(deadline)
         if not self._stop_hook_called:
             self._stop_hook_called = True
@@ -235,16 +246,18 @@ class ActorCell:
 
     def _call_stop_hook(self, error: BaseException | None) -> "asyncio.Task[None] | None":
         """Calls `on_stop` or `on_failure`. If the hook is async, returns the task that runs it."""
-        log = get_logger(__name__).bind(actor=self.path)
+        log = get_logger(USER).bind(actor=self.path)
 
         async def await_hook(waiting: Awaitable[None]) -> None:
             try:
-                await waiting
+                await _await_hook(waiting)
             except Exception:
                 log.exception("on_stop failed")
 
         try:
-            waiting = self.actor.on_stop() if error is None else self.actor.on_failure(error)
+            waiting = call_host_function(
+                self.actor.on_stop if error is None else partial(self.actor.on_failure, error)
+            )
         except Exception:
             log.exception("on_stop failed")
             return None
@@ -270,8 +283,8 @@ class ActorCell:
         return timeout
 
     async def _wait_or_cancel(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
-        """Waits up to ``seconds`` for a task, then cancels it. A task that ignores the cancellation is added
-        to ``system.left_over``.
+        """Waits up to ``seconds`` for a task, then cancels it. A task that ignores the cancellation is aborted
+        and added to ``system.left_over``.
 
         The task always gets to start, even if ``seconds`` is 0.
         """
@@ -279,6 +292,7 @@ class ActorCell:
             task.cancel()
             if not await wait_for_task(task, CANCEL_GRACE_SECONDS):
                 self.system.left_over.append(task.get_name())
+                await abort_tasks([task])
 
 
 class Supervisor:
@@ -332,13 +346,15 @@ class Supervisor:
         require_non_async_function("an actor's factory", factory)
         if self._owner.tasks.closed:
             raise ActorStoppedError(self._owner.path)
+        if not isinstance(mailbox, MailboxSpec | None):
+            raise TypeError(f"mailbox is a MailboxSpec, not {type(mailbox).__name__}")
         if not name or "/" in name:
             raise ValueError(f"invalid actor name: {name!r}")
         path = f"{self._owner.path.rstrip('/')}/{name}"
-        if name in self.cells:
+        if self._is_name_taken(name):
             raise NameTakenError(path)
         cell = self.cells[name] = ActorCell(
-            self._owner.system, self._owner, path, factory, restart=restart, mailbox=mailbox
+            self._owner.system, self._owner, path, factory, restart=Restart(restart), mailbox=mailbox
         )
         return cell
 
@@ -424,20 +440,28 @@ class Supervisor:
 
     async def _wait_before_restart(self, cell: ActorCell, failure: BaseException) -> bool:
         """Sleeps for the back-off before a child actor restarts, and returns True. If the restart limit is
-        reached or the error is unrecoverable, makes the parent actor fail and returns False.
+        reached or the error is unrecoverable, gives up and returns False.
         """
         plan, system = self._owner.actor.supervision, self._owner.system
         now = system.clock.monotonic()
         recent = [at for at in cell.restart_times if now - at < plan.period]
         if isinstance(failure, UnrecoverableError):
-            self._owner.fail(failure)
+            await self._give_up(cell, failure)
         elif len(recent) >= plan.max_restarts:
-            self._owner.fail(RestartIntensityError(cell.path, plan.max_restarts, plan.period, failure))
+            await self._give_up(
+                cell, RestartIntensityError(cell.path, plan.max_restarts, plan.period, failure)
+            )
         else:
             cell.restart_times = [*recent, now]
             await system.clock.sleep(plan.backoff.delay(len(recent), system.jitter))
             return True
         return False
+
+    async def _give_up(self, cell: ActorCell, error: BaseException) -> None:  # noqa: ARG002  # for the subclass
+        self._owner.fail(error)
+
+    def _is_name_taken(self, name: str) -> bool:
+        return name in self.cells
 
     async def _stop_and_remove_child(self, cell: ActorCell, deadline: float | None = None) -> None:
         await cell.stop(deadline)
@@ -446,5 +470,24 @@ class Supervisor:
             del self.cells[name]
 
 
-async def _as_coroutine(waiting: Awaitable[Any]) -> Any:
-    return await waiting
+class ApplicationSupervisor(Supervisor):
+    """Supervises the host program's actors in a cluster. One that fails too often is stopped alone."""
+
+    def __init__(self, owner: ActorCell, component_names: Container[str]) -> None:
+        super().__init__(owner)
+        self._component_names = component_names
+
+    async def _give_up(self, cell: ActorCell, error: BaseException) -> None:
+        get_logger(USER).error(
+            "actor is stopped, and will not be restarted", actor=cell.path, reason=str(error)
+        )
+        cell.mailbox.failure = error
+        self._recoveries.pop(cell, None)
+        await self._stop_and_remove_child(cell)
+
+    def _is_name_taken(self, name: str) -> bool:
+        return name in self.cells or name in self._component_names
+
+
+async def _await_hook(waiting: Awaitable[None]) -> None:
+    await call_async_host_function(lambda: waiting)

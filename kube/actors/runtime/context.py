@@ -1,5 +1,6 @@
 """The API that the runtime offers to an actor as `self.context`."""
 
+import math
 from collections.abc import Callable, Coroutine, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -131,6 +132,8 @@ class Context(Generic[M]):
 
     def after(self, seconds: float, message: M) -> Timer:
         """Send `message` to this actor after `seconds` on the system's clock."""
+        if math.isnan(seconds):  # it would disorder the timers of all actors
+            raise ValueError("the delay is a number of seconds, not nan")
         # Drop finished timers only when the list has doubled, to avoid quadratic time.
         if len(self._timers) >= self._prune_at:
             self._timers[:] = [each for each in self._timers if each.active]

@@ -10,8 +10,8 @@ class ActorError(PicklableError):
 class ActorStoppedError(ActorError):
     """The receiver is stopped, or stopped before it answered."""
 
-    def __init__(self, path: str) -> None:
-        super().__init__(f"{path} is stopped")
+    def __init__(self, path: str, failure: BaseException | None = None) -> None:
+        super().__init__(f"{path} is stopped" if failure is None else f"{path} is stopped: {failure}")
 
 
 class ActorFailedError(ActorError):
@@ -68,7 +68,7 @@ class UnrecoverableError(ActorError):
 
 
 class StopTimeoutError(ActorError):
-    """Some actors or tasks ignored their cancellation and still run."""
+    """Some actors or tasks ignored their cancellation, and were aborted."""
 
     def __init__(self, paths: list[str]) -> None:
         super().__init__(f"did not stop in time: {', '.join(paths)}")

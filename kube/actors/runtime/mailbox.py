@@ -75,6 +75,8 @@ class Mailbox:
         self.awake = True
         self.wake: Callable[[], object]
         self.closed = False
+        self.failure: BaseException | None = None
+        """The error for which the actor was stopped."""
         self.dead_letters = 0
         self.lost = 0
         """The number of messages dropped since the mailbox overflowed."""
@@ -135,7 +137,7 @@ class Mailbox:
             if reply is None:
                 self.dead_letters += 1
             else:
-                reply.fail(ActorStoppedError(self.path))
+                reply.fail(ActorStoppedError(self.path, self.failure))
         for _, _, room in self.senders:
             if not room.done():
                 room.set_exception(ActorStoppedError(self.path))

@@ -57,7 +57,7 @@ class Ref(Generic[M_contra]):
         """
         mailbox = self._mailbox
         if mailbox.closed:
-            raise ActorStoppedError(self.path)
+            raise ActorStoppedError(self.path, mailbox.failure)
         loop = asyncio.get_running_loop()
         reply = create_reply(mailbox, loop.create_future())
         reply.deadline = loop.call_later(timeout, _on_ask_timeout, reply, message, timeout)

@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 from kube.actors.runtime.behavior import Behavior
-from kube.actors.runtime.cell import ActorCell
+from kube.actors.runtime.cell import ActorCell, ApplicationSupervisor
 from kube.actors.runtime.errors import StopTimeoutError
 from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, format_tree
 from kube.actors.runtime.ref import Ref
@@ -18,7 +18,7 @@ from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock, get_time_function_for_metrics
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.concurrency.timers import TimerScheduler
 from kube.base.metrics import Metrics
 
@@ -65,12 +65,30 @@ class ActorSystem:
         self._tasks = TaskOwner("actors")
         self.timers = TimerScheduler(self.clock, self._tasks)
         self._failure: BaseException | None = None
+        self.has_raised_failure = False
+        """Whether `wait` has reported the failure to a caller."""
         self._actor_metrics = ActorMetrics(self.metrics, self.describe)
         plan = supervision if supervision is not None else Supervision()
         self._root = ActorCell(self, None, "/", lambda: _RootBehavior(plan), restart=Restart.NEVER)
         self._root.start_nowait()
-        self.spawn = self._root.children.spawn
-        self.start = self._root.children.start
+        self._application: ActorCell | None = None
+        self.components = self._root.children
+        """The supervisor of the top-level actors whose repeated failure stops the system."""
+        self.spawn = self.components.spawn
+        self.start = self.components.start
+
+    def isolate_application(self) -> None:
+        """Gives the actors of `spawn` and `start` a supervisor of their own, which never stops the system."""
+        root = ActorCell(self, None, "/", lambda: _RootBehavior(Supervision()), restart=Restart.NEVER)
+        root.children = ApplicationSupervisor(root, self.components.cells)
+        root.start_nowait()
+        self._application = root
+        self.spawn = root.children.spawn
+        self.start = root.children.start
+
+    async def stop_application(self) -> None:
+        if self._application is not None:
+            await self._application.stop(asyncio.get_running_loop().time() + STOP_TIMEOUT)
 
     async def stop_actor(self, ref: Ref[Any]) -> None:
         """Stop any actor, and wait until it has stopped. An actor can't call this in its own handler."""
@@ -80,12 +98,14 @@ class ActorSystem:
 
     async def stop_all(self, kind: type[Behavior[Any]]) -> None:
         """Stop all top-level actors of a class concurrently."""
-        await self._root.children.stop_all(kind, asyncio.get_running_loop().time() + STOP_TIMEOUT)
+        for root in filter(None, (self._application, self._root)):
+            await root.children.stop_all(kind, asyncio.get_running_loop().time() + STOP_TIMEOUT)
 
     async def wait(self) -> None:
         """Wait until everything has stopped. Raises the failure that reached the root, if one did."""
         await self._root.ref.wait_stopped()
         if self._failure is not None:
+            self.has_raised_failure = True
             raise self._failure
 
     async def stop(self, timeout: float = STOP_TIMEOUT) -> None:  # noqa: ASYNC109  # one deadline for all actors
@@ -94,11 +114,15 @@ class ActorSystem:
 
         Raises StopTimeoutError if a task did not end within `timeout` and ignored its cancellation.
         """
-        await self._root.stop(asyncio.get_running_loop().time() + timeout)
+        await self._stop_actors(timeout)
         await self._tasks.aclose()
         if self.left_over:
             paths, self.left_over = self.left_over, []
             raise StopTimeoutError(paths)
+
+    async def _stop_actors(self, seconds: float) -> None:
+        await self.stop_application()
+        await self._root.stop(asyncio.get_running_loop().time() + seconds)
 
     async def __aenter__(self) -> Self:
         return self
@@ -106,7 +130,7 @@ class ActorSystem:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.stop()
+        await finish_despite_cancellation(self.stop(), name="actors")
 
     @property
     def failure(self) -> BaseException | None:
@@ -130,7 +154,7 @@ class ActorSystem:
         return next((cell for cell in self._walk_cells() if cell.path == path), None)
 
     def _walk_cells(self) -> Iterator[ActorCell]:
-        stack = [self._root]
+        stack = [root for root in (self._application, self._root) if root is not None]
         while stack:
             cell = stack.pop()
             if cell.parent is not None:
@@ -142,9 +166,7 @@ class ActorSystem:
     def on_root_failed(self, error: BaseException) -> None:
         """Stops all actors after a failure has reached the root. `wait` then raises the error."""
         self._failure = error
-        self._tasks.start(
-            self._root.stop(asyncio.get_running_loop().time() + STOP_TIMEOUT), name="stop after failure"
-        )
+        self._tasks.start(self._stop_actors(STOP_TIMEOUT), name="stop after failure")
 
     def on_actor_stopped(self, cell: ActorCell) -> None:
         """Records the final statistics of a stopped actor."""

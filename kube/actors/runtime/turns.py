@@ -6,7 +6,7 @@ has no task.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextvars import Context as Variables
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
@@ -16,8 +16,10 @@ from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.errors import ActorFailedError
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import OVERFLOW_MARKER, Mailbox
+from kube.base.callbacks import to_exception
 from kube.base.cause import CURRENT, Cause
 from kube.base.concurrency.cost import SLICE
+from kube.base.concurrency.host_tasks import is_task_ending
 from kube.base.logging import get_logger
 
 MAX_MESSAGES_PER_TURN: Final = 256
@@ -42,7 +44,7 @@ class MessageDispatcherOwner(Protocol):
     """The part of `ActorCell` that message dispatch depends on."""
 
     def start_task(
-        self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
+        self, work: Coroutine[Any, Any, Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]": ...
 
     def fail(self, error: BaseException, **where: str) -> None: ...
@@ -127,7 +129,7 @@ class MessageDispatcher:
                         left -= 1
                     self.causes = causes
                     result = batch(messages)
-            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001  # passed to the caller or the supervisor
+            except BaseException as error:  # noqa: BLE001  # passed to the caller or the supervisor
                 self._handle_exception(error, message, reply)
                 result = None
             if result is not None and hasattr(result, "__await__"):
@@ -181,9 +183,8 @@ class MessageDispatcher:
             (awaitable, message, reply, begin), self._waiting = self._waiting, None
             try:
                 self._send_reply(reply, await awaitable)
-            except (Exception, asyncio.CancelledError) as error:
-                task = asyncio.current_task()
-                if isinstance(error, asyncio.CancelledError) and task is not None and task.cancelling():
+            except BaseException as error:
+                if is_task_ending(error):
                     raise
                 self._handle_exception(error, message, reply)
             now = self._stopwatch()
@@ -226,6 +227,8 @@ class MessageDispatcher:
         """Handles an exception from a message handler. If the actor's ``refusals`` attribute lists the
         exception's type, it is raised in the caller of ``ask``. Otherwise the actor fails.
         """
+        if not isinstance(error, asyncio.CancelledError):
+            error = to_exception(error)
         HANDLING.set(self._idle_reply)
         if reply is not None and reply is not OVERFLOW_MARKER:
             self._unanswered.pop(reply, None)

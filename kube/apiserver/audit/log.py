@@ -2,12 +2,12 @@
 
 import sys
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import BinaryIO, Final
 
 from msgspec import Struct
 
 from kube.base.clock import Clock
+from kube.base.paths import pin_path
 
 STDOUT: Final = "-"
 _MEGABYTE: Final = 1024 * 1024
@@ -36,7 +36,7 @@ class LogFile:
         """Opens the log file. Raises OSError."""
         self._options = options
         self._clock = clock
-        self._path = Path(options.path)
+        self._path = pin_path("the path of the audit log", options.path)
         self._size = 0
         self._file: BinaryIO = sys.stdout.buffer if options.path == STDOUT else self._open()
 

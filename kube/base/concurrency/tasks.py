@@ -123,7 +123,7 @@ async def wait_despite_cancellation(task: asyncio.Task[T]) -> T:
     raise cancellation
 
 
-async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:
+async def wait_for_task(task: "asyncio.Future[Any]", seconds: float | None = None) -> bool:
     """Waits for a task to finish, for at most ``seconds``. Returns whether it finished.
 
     Cancelling the wait does not cancel the task, and the task's exception is not raised here.

@@ -8,12 +8,15 @@ from types import TracebackType
 from typing import Any, Self
 
 from kube.api.resources import Resource
+from kube.apimachinery.errors import ApiError
 from kube.base.aliases import accept_chance_as_rng
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.host_tasks import HostTaskOwner
+from kube.base.concurrency.tasks import finish_despite_cancellation, wait_for_task
+from kube.base.logging import USER, get_logger
 from kube.client.cache.list_watch import ListWatchResultMessage, ListWatchScope
 from kube.client.cache.shared_informer import INBOX_SIZE, SharedInformer
 from kube.client.cache.store import IndexFunction
@@ -31,7 +34,7 @@ class Informer(SharedInformer[T]):
             pods.lister.get("default", "web")
 
     An exception in a callback stops the informer. It is raised by ``wait_synced`` and at the end of the
-    block.
+    block. A failed request is logged, kept in ``error``, and retried.
     """
 
     @accept_chance_as_rng
@@ -67,7 +70,7 @@ class Informer(SharedInformer[T]):
         )
         for name, function in (indexes or {}).items():
             self.add_index(name, function)
-        self._tasks = TaskOwner("informer", on_error=self._on_task_failed)
+        self._tasks = HostTaskOwner("informer", on_error=self._on_task_failed)
         self._failure: BaseException | None = None
         self._limit: QueueByteLimitTracker[ListWatchResultMessage] = QueueByteLimitTracker(
             lambda message: estimate_size_bytes(message.argument)
@@ -127,13 +130,32 @@ class Informer(SharedInformer[T]):
         self.listen(dispatch_to_handler, replay=False)
         return lambda: self.remove_listener(dispatch_to_handler)
 
-    async def wait_synced(self) -> None:
-        """Waits until the initial list is in the cache. Raises RuntimeError if the informer has not been
-        started, or is closed before it syncs.
+    async def wait_synced(self, timeout: float | None = None) -> None:  # noqa: ASYNC109  # like Client.wait_for
+        """Waits until the initial list is in the cache. After ``timeout`` seconds, raises a TimeoutError that
+        names the cause. Raises RuntimeError if the informer has not been started, or is closed before it syncs.
         """
         if self._synced is None:
             raise RuntimeError("the informer has not been started")
-        await asyncio.shield(self._synced)
+        try:
+            await wait_for_task(self._synced, timeout)
+        except asyncio.CancelledError as error:  # the cause of the caller's own TimeoutError
+            error.add_note(self._explain("the informer has not synced"))
+            raise
+        if not self._synced.done():
+            raise TimeoutError(
+                self._explain(f"the informer has not synced within {timeout} s")
+            ) from self.error
+        self._synced.result()
+
+    def _explain(self, what: str) -> str:
+        return what if self.error is None else f"{what}: {self.error}"
+
+    def _set_error(self, error: ApiError | None) -> None:
+        is_new = error is not None and (self.error is None or self.error.code != error.code)
+        if is_new:
+            resource = self.selection.resource.group_resource
+            get_logger(USER).warning(f"cannot list or watch {resource}, retrying", error=str(error))
+        self.error = error
 
     def start(self) -> None:
         """Starts listing and watching on the running loop. Raises RuntimeError if the informer was already started."""
@@ -155,8 +177,8 @@ class Informer(SharedInformer[T]):
 
     async def aclose(self) -> None:
         """Stops watching. The cache keeps its content."""
-        await self._tasks.aclose()
-        self._fail_sync_waiters(RuntimeError("the informer was closed before it was synced"))
+        self._fail_sync_waiters(RuntimeError(self._explain("the informer was closed before it was synced")))
+        await finish_despite_cancellation(self._tasks.aclose(), name="informer")
 
     async def __aenter__(self) -> Self:
         await self._discover_resource()
@@ -173,7 +195,7 @@ class Informer(SharedInformer[T]):
     def _on_task_failed(self, _: object, error: BaseException) -> None:
         self._failure = error
         self.has_synced = False
-        self._log.error("informer failed", exc_info=error)
+        get_logger(USER).error("informer failed", exc_info=error)
         self._fail_sync_waiters(error)
 
     def _fail_sync_waiters(self, error: BaseException) -> None:

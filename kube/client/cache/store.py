@@ -9,11 +9,11 @@ import heapq
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from kube.apimachinery.labels import EQUALS, IN, Selector
-from kube.base.callbacks import require_non_async_function
-from kube.base.logging import get_logger
+from kube.base.callbacks import call_host_function, is_host_code, require_non_async_function
+from kube.base.logging import USER, get_logger
 from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
 from kube.client.keys import HasMetadata, Key, meta_namespace_key, object_key
 
@@ -28,7 +28,7 @@ same UID, and ``(old, None)`` a deletion.
 """
 
 
-_LOG: Final = get_logger(__name__)
+_LOG: Final = get_logger(USER)
 _LARGE_NAMESPACE_SIZE: Final = 500
 _MAX_INDEXES: Final = 12
 """Label indexes are created automatically only while a cache has fewer indexes than this, because every index
@@ -39,6 +39,21 @@ slows down each change.
 def _label_index_values(key: str, obj: HasMetadata) -> tuple[str, ...]:
     value = obj.metadata.labels.get(key)
     return () if value is None else (f"{obj.metadata.namespace}/{value}",)
+
+
+class _HostIndexFunction:
+    """Checks the results of a user's index function."""
+
+    def __init__(self, function: IndexFunction[Any]) -> None:
+        self.unguarded = function
+
+    def __call__(self, obj: HasMetadata) -> Iterable[str]:
+        return call_host_function(self._compute_values, obj)
+
+    def _compute_values(self, obj: HasMetadata) -> Iterable[str]:
+        values = self.unguarded(obj)
+        # A string is one value, not one for each character. The dict rejects unhashable values.
+        return dict.fromkeys([values] if values and isinstance(values, str) else values)
 
 
 class Indexer(Lister[T]):
@@ -65,9 +80,11 @@ class Indexer(Lister[T]):
         require_non_async_function("an index function", function)
         known = self._functions.get(name)
         if known is not None:
-            if known != function:
+            if getattr(known, "unguarded", known) != function:
                 raise ValueError(f"the index {name} already exists with another function")
             return
+        if is_host_code(function):
+            function = _HostIndexFunction(function)
         buckets: dict[str, dict[Key, T]] = {}
         for obj in self:
             key = meta_namespace_key(obj)

@@ -20,6 +20,7 @@ from msgspec.structs import astuple
 from kube.apimachinery import config_files
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
+from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.client.errors import (
     ConfigNotFoundError,
@@ -223,7 +224,7 @@ def load(
     In a pod without a kubeconfig, the only context is the pod's ServiceAccount. Raises KubeconfigError.
     """
     if path is not None:
-        return _load_file(Path(path))
+        return _load_file(expand_path(path))
     environ = os.environ if environ is None else environ
     paths = default_paths(environ)
     found: list[Kubeconfig] = []
@@ -247,7 +248,7 @@ def write(path: str | os.PathLike[str], config: Kubeconfig, *, in_place_if_full:
 
     With ``in_place_if_full``, an existing file is overwritten if the disk has no space for a new one.
     """
-    write_yaml(Path(path), config.to_tree(), in_place_if_full=in_place_if_full)
+    write_yaml(expand_path(path), config.to_tree(), in_place_if_full=in_place_if_full)
 
 
 def merge_into_kubeconfig_file(
@@ -257,7 +258,7 @@ def merge_into_kubeconfig_file(
 
     Raises KubeconfigError.
     """
-    path = Path(path)
+    path = expand_path(path)
     with lock_kubeconfig(path):
         try:
             tree, _ = _read_kubeconfig_file(path, alone=True)  # an unreadable file is not overwritten

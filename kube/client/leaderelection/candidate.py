@@ -32,6 +32,8 @@ class ElectionConfig(Struct, frozen=True):
     """Whether a leader that shuts down releases the Lease, so that another candidate need not wait."""
 
     def __post_init__(self) -> None:
+        if not self.lease_duration + self.renew_deadline + self.retry_period < 1 << 31:
+            raise ValueError("leaseDuration, renewDeadline and retryPeriod must be finite numbers of seconds")
         if self.lease_duration <= self.renew_deadline:
             raise ValueError("leaseDuration must be greater than renewDeadline")
         if self.renew_deadline <= JITTER * self.retry_period:

@@ -1,5 +1,6 @@
 """Rules that map images to host programs. Does no I/O."""
 
+import os
 import re
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -9,8 +10,10 @@ import msgspec
 
 from kube.api.helpers.images import parse_image_name
 from kube.apimachinery import config_files
+from kube.apimachinery.arguments import coerce_fields
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
+from kube.base.paths import expand_path
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
@@ -50,6 +53,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """Environment variables for the program, which override the pod's."""
 
     def __post_init__(self) -> None:
+        coerce_fields(self, command=_to_words)
         if not self.image:
             raise ValueError("a rule needs an image")
         answers = bool(self.command) + (self.run is not None) + bool(self.address)
@@ -65,7 +69,8 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def argv(self) -> list[str]:
-        return shlex.split(self.command) if isinstance(self.command, str) else list(self.command)
+        words = shlex.split(self.command) if isinstance(self.command, str) else self.command
+        return [str(expand_path(word)) if word.startswith("~/") else word for word in words]
 
     @property
     def is_host_or_python_reference(self) -> bool:
@@ -76,6 +81,10 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         """The ``address`` field, split into host and port."""
         host, _, port = self.address.rpartition(":")
         return host.strip("[]"), int(port)
+
+
+def _to_words(command: Any) -> tuple[str, ...]:
+    return tuple(map(os.fspath, [command] if isinstance(command, os.PathLike) else command))
 
 
 def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:

@@ -16,8 +16,15 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final, Literal
 
-from kube.base.clock import Clock
-from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.callbacks import to_exception
+from kube.base.clock import Clock, LoopClock, get_underlying_clock
+from kube.base.concurrency.host_tasks import (
+    STOP_SECONDS,
+    HostTaskOwner,
+    abort_tasks,
+    call_async_host_function,
+)
+from kube.base.concurrency.tasks import wait_for_task
 from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import guard, launcher
@@ -31,7 +38,7 @@ _OUTPUT_DRAIN_TIMEOUT_SECONDS: Final = 1.0
 children may keep the pipes open.
 """
 _KILL_SECONDS: Final = 5.0
-"""The seconds to wait for a cancelled coroutine before abandoning it."""
+"""The seconds to wait for a killed process."""
 _LOOPBACK: Final = "127.0.0.1"
 _TMPFS_DIR: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
@@ -89,9 +96,13 @@ class ContainerProcessOrTask:
     async def stop(self, seconds: float) -> None:
         """Terminates the program, and kills it if it does not exit within ``seconds``."""
         self.terminate()
-        if not await wait_for_task(self.task, seconds):
+        if await wait_for_task(self.task, seconds):
+            return
+        if self.pid:
             self.kill()
             await wait_for_task(self.task, _KILL_SECONDS)
+        else:
+            await abort_tasks([self.task])
 
 
 class HostProgramRunner:
@@ -101,12 +112,13 @@ class HostProgramRunner:
         self._rules = rules
         self._clock = clock
         self._access = access
-        self._tasks = TaskOwner("programs")
+        self._tasks = HostTaskOwner("programs")
         self._programs: dict[ContainerProcessOrTask, None] = {}
         self._ports: dict[str, dict[int, int]] = {}
         self._root: Path | None = None
         self._memory: Path | None = None
         self._guard: asyncio.subprocess.Process | None = None
+        self._guard_lock = asyncio.Lock()
 
     def find_image_rule(self, image: str) -> ImageRule | None:
         return find_image_rule(self._rules, image)
@@ -160,8 +172,8 @@ class HostProgramRunner:
         RuntimeServiceError.
         """
         self.ensure_pod_dir(pod.uid)
-        if self._guard is None:
-            await self._start_watchdog()
+        if not isinstance(get_underlying_clock(self._clock), LoopClock):
+            await self._ensure_watchdog()
         program = ContainerProcessOrTask(HostProgramContainerLog(self._clock.now))
         ports = [number for _, number in container.ports]
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
@@ -263,6 +275,11 @@ class HostProgramRunner:
                 f'failed to start the program "{words[0]}" on the host: {why}'
             ) from None
 
+    async def _ensure_watchdog(self) -> None:
+        async with self._guard_lock:
+            if self._guard is None:
+                await self._start_watchdog()
+
     async def _start_watchdog(self) -> None:
         self._guard = await asyncio.create_subprocess_exec(
             *(sys.executable, "-I", "-S", guard.__file__),
@@ -308,12 +325,13 @@ class HostProgramRunner:
         self._programs.pop(program, None)
         exited(program.exit_code)
 
+    async def stop_all(self) -> None:
+        """Terminates all programs at once, and kills those that are still running after two seconds."""
+        await asyncio.gather(*[program.stop(STOP_SECONDS) for program in self._programs])
+
     async def aclose(self) -> None:
-        """Kills all programs and removes their files."""
-        for program in tuple(self._programs):
-            program.kill()
-        for program in tuple(self._programs):
-            await wait_for_task(program.task, _OUTPUT_DRAIN_TIMEOUT_SECONDS)
+        """Stops all programs and removes their files."""
+        await self.stop_all()
         await self._tasks.aclose()
         for root in self._root_dirs:
             shutil.rmtree(root, ignore_errors=True)
@@ -326,11 +344,22 @@ async def _run_coroutine_as_container(
     answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: ContainerProcessOrTask
 ) -> None:
     try:
-        program.exit_code = _to_exit_code(await answer(pod))
+        program.exit_code = _to_exit_code(await call_async_host_function(_call_until_exit, answer, pod))
     except Exception:  # noqa: BLE001  # reported in the container's log
         for line in traceback.format_exc().splitlines(keepends=True):
             program.log.write(line.encode(), "stderr")
         program.exit_code = 1
+
+
+async def _call_until_exit(run: Callable[[PodProgram], Awaitable[object]], pod: PodProgram) -> object:
+    """Lets ``sys.exit`` end the container, as it would end a process."""
+    try:
+        return await run(pod)
+    except SystemExit as error:
+        failure = to_exception(error)
+        if not isinstance(error.code, int | None):
+            raise failure from error
+        return int(error.code or 0)
 
 
 def _to_exit_code(result: object) -> int:

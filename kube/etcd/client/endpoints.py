@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from pathlib import Path
 from typing import Any, Final
 
 import grpc
@@ -13,6 +12,7 @@ import grpc.aio
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import wait_for_task
+from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import GrpcMethod, methods_by_path
@@ -165,7 +165,7 @@ def _read_pem_file(path: str, what: str, found_in: Callable[[bytes], bytes]) -> 
     if not path:
         return None
     try:
-        return found_in(Path(path).read_bytes())
+        return found_in(expand_path(path).read_bytes())
     except OSError as error:
         raise EtcdURLError(f"cannot read the {what} {path}: {error.strerror}") from None
     except pem.PEMError as error:

@@ -87,7 +87,7 @@ def load_scheduler_config(
     ``name`` is the file name for error messages. ``plugins`` are out-of-tree plugins that profiles may
     enable; if ``source`` is None, all of them are enabled.
     """
-    registry = {**IN_TREE_PLUGINS, **{each: _to_plugin_factory(plugin) for each, plugin in plugins.items()}}
+    registry = {**IN_TREE_PLUGINS, **{each: to_plugin_factory(plugin) for each, plugin in plugins.items()}}
     if taken := next((each for each in plugins if each in IN_TREE_PLUGINS), None):
         raise ConfigurationError(f"a plugin named {taken} already exists")
     if source is None:
@@ -148,7 +148,7 @@ def _unknown_plugin_warnings(
                     yield str(file.error_at(("profiles", number, *steps, index, "name"), why))
 
 
-def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
+def to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
     """Returns a factory that takes (args, handle)."""
     require_non_async_function("the factory of a scheduler plugin", plugin)
     # A class without an ``__init__`` accepts no arguments.

@@ -1,0 +1,143 @@
+"""The store as a library: its members, data directory and etcd server, without the rest of a cluster."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from kube.actors.runtime.system import ActorSystem
+from kube.actors.store_member import StoreMember, start_store_member_actors
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, StallTolerantClock, SystemClock
+from kube.base.concurrency.tasks import finish_despite_cancellation
+from kube.base.errors import ListenError, require_address
+from kube.base.on_demand import LazyModule
+from kube.base.paths import pin_path
+from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
+from kube.store.config import StoreConfig
+from kube.store.local import LocalStore
+from kube.store.wal.syncer import ThreadedIoExecutor
+
+if TYPE_CHECKING:
+    from kube.store.wal import directory as directories
+    from kube.store.wal.directory import StoreDirectory
+else:
+    directories = LazyModule("kube.store.wal.directory")
+
+
+class EmbeddedStore(LocalStore):
+    """The ``kube.store.Store`` that ``open_store`` yields. Its members are numbered from 1."""
+
+    def __init__(
+        self, system: ActorSystem, config: StoreConfig, rng: SeededRandom, directory: "StoreDirectory | None"
+    ) -> None:
+        super().__init__(config, system.clock, rng, directory=directory)
+        self._system = system
+        self.etcd_address: tuple[str, int] | None = None
+        """The host and port of etcd's gRPC API, or None without ``etcd_listen``."""
+
+    async def stop_member(self, member: int) -> None:
+        """Stops a member, which keeps its data. The store works while a majority runs. Raises ValueError if
+        the member is not running.
+        """
+        ref = self._system.lookup(f"/{self._get_actor_name(member)}")
+        if ref is None:
+            raise ValueError(f"member {member} is not running")
+        await self._system.stop_actor(ref)
+
+    async def start_member(self, member: int) -> None:
+        """Restarts a stopped member, which then catches up. Raises ValueError if the member is running."""
+        name = self._get_actor_name(member)
+        if self._system.lookup(f"/{name}") is not None:
+            raise ValueError(f"member {member} is already running")
+        await self._system.components.start(partial(StoreMember, self, member), name=name)
+
+    def _get_actor_name(self, member: int) -> str:
+        if type(member) is not int or member not in self.front.voters:
+            raise ValueError(f"there is no member {member!r}: the members are {list(self.front.voters)}")
+        return f"store-{member}"
+
+
+@asynccontextmanager
+async def open_store(
+    data_dir: str | os.PathLike[str] | None = None,
+    *,
+    replicas: int = 1,
+    etcd_listen: tuple[str, int] | None = None,
+) -> AsyncIterator[EmbeddedStore]:
+    """Runs a store of 1, 3 or 5 members for the duration of an ``async with`` block. Without ``data_dir``, it
+    is in memory. ``etcd_listen`` is a host and port at which it serves etcd's gRPC API, without TLS or
+    authentication.
+
+    Raises DataDirectoryError or ListenError. If the store fails, leaving the block raises the cause.
+    """
+    config = StoreConfig(replicas=replicas)
+    require_address("etcd_listen", etcd_listen)
+    path = None if data_dir is None else pin_path("data_dir", data_dir)
+    clock = StallTolerantClock(SystemClock())
+    system = ActorSystem(clock=clock)
+    parts = AsyncExitStack()
+    try:
+        clock.start()
+        parts.callback(clock.stop)
+        store = await create_store(system, config, path, system.rng, parts)
+        parts.push_async_callback(system.stop)
+        await start_store_member_actors(system, store)
+        if etcd_listen is not None:
+            await serve_etcd_api(store, clock, etcd_listen, parts)
+        yield store
+    finally:
+        await finish_despite_cancellation(parts.aclose(), name="store")
+        if system.failure is not None:
+            raise system.failure
+
+
+async def create_store(
+    system: ActorSystem, config: StoreConfig, data_dir: Path | None, rng: SeededRandom, parts: AsyncExitStack
+) -> EmbeddedStore:
+    """Returns a store whose members have not been started. Stop them before closing ``parts``."""
+    directory = None
+    if data_dir is not None:
+        directory = await _open_directory(data_dir, config.replicas, rng.fork("data-dir"))
+        parts.callback(directory.close)
+    store = EmbeddedStore(system, config, rng.fork("store"), directory)
+    parts.push_async_callback(store.aclose)
+    return store
+
+
+async def serve_etcd_api(
+    store: EmbeddedStore, clock: Clock, address: tuple[str, int], parts: AsyncExitStack
+) -> None:
+    """Serves until ``parts`` is closed. Raises ListenError or MissingGrpcDependencyError."""
+    require_grpc_dependencies(SERVER_MODULES)
+    from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # lazy import: imports protobuf
+
+    server = EtcdServer(store, clock)
+    parts.push_async_callback(server.aclose)
+    try:
+        host, port = store.etcd_address = await server.listen(*address)
+    except OSError as error:
+        number = error.errno or 0
+        # Name resolution errors have a negative errno.
+        why = os.strerror(number) if number > 0 else str(error)
+        raise ListenError(*address, why) from None
+    await store.front.publish_attributes("member", (f"http://{host}:{port}",))
+
+
+async def _open_directory(path: Path, replicas: int, rng: SeededRandom) -> "StoreDirectory":
+    """Opens the data directory in a thread, because reading a large one takes seconds."""
+    opened: list[StoreDirectory] = []
+    thread = ThreadedIoExecutor("store-open")
+    try:
+        await thread.run(lambda: opened.append(directories.open_store(path, replicas, rng)))
+    except asyncio.CancelledError:
+        thread.close()
+        for directory in opened:  # cancellation does not stop the thread, so close what it opened
+            directory.close()
+        raise
+    finally:
+        thread.close()
+    return opened[0]
