@@ -104,6 +104,10 @@ def warn_of_wildcard_namespace(name: str) -> None:
     )
 
 
+def warn_of_empty_manifest(name: str) -> None:
+    _warn_at_user_call_site(f"{name} contains no objects, so nothing is applied")
+
+
 def warn_of_unknown_keys(obj: Any) -> None:
     """Warns if a dict nested in a typed object has keys that are not API fields. Such keys are dropped. They
     don't raise an error, because existing programs may rely on that.

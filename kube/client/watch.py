@@ -23,7 +23,8 @@ DEFAULT_BUFFER: Final = 1024
 
 class Watch(Generic[T]):
     """The events of one ``Client.watch`` call, in order. Read them with ``async for``. ``resource_version``
-    is the version of the last event read.
+    is the version from which another watch continues after the last event read. A watch that resumes by itself
+    keeps it empty until all existing objects have been read.
 
     Use ``async with`` to open and close the stream. Otherwise it opens on the first read, and ``aclose``
     closes it.

@@ -24,6 +24,7 @@ from kube.apimachinery.meta.hints import add_json_hint
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomResourceTracker
@@ -181,7 +182,7 @@ class Client(ObjectClient):
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
         self._is_closed = True
-        await self.transport.aclose()
+        await finish_despite_cancellation(self.transport.aclose(), name="client")
 
     async def __aenter__(self) -> Self:
         return self
@@ -238,7 +239,13 @@ class Client(ObjectClient):
                 raise ClientClosedError
             resource = await self.discover(kind)
             await self._warn_of_wildcard_namespace(namespace)
-            return Request(verb="watch", resource=resource, namespace=namespace or "", options=options)
+            return Request(
+                verb="watch",
+                resource=resource,
+                namespace=namespace or "",
+                options=options,
+                service_account=self.service_account,
+            )
 
         transport = self._get_transport_for(kind)
         if buffer is None and timeout_seconds is None:

@@ -52,6 +52,7 @@ class ResolvingClient(TypedClient):
         self, given: Any, name: str, namespace: str | None
     ) -> tuple[Resource, str, str]:
         """Returns the resource, name and namespace that a ``Target`` refers to."""
+        given_name = name
         if models.is_kubernetes_client_model(given):
             given = models.to_manifest(given)
         if isinstance(given, Mapping):
@@ -71,6 +72,10 @@ class ResolvingClient(TypedClient):
                 models.reject_foreign_object(given)
             resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
             name, namespace = given.metadata.name, namespace or given.metadata.namespace
+        if given_name and given_name != name:
+            raise TypeError(
+                f"the object is named {name!r}, not {given_name!r}: pass only the object, or a kind and a name"
+            )
         if not name:
             raise ValueError("resource name may not be empty")
         return resource, name, self._resolve_namespace(resource, namespace)

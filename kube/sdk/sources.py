@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from glob import glob
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -17,11 +18,12 @@ from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
+from kube.base.paths import expand_path
 from kube.client import manifest, models
 from kube.client.classes import codec
 from kube.client.documents import DocumentError, ManifestDocument, parse_manifest_documents
 from kube.client.kinds import is_user_class, resource_for_kind
-from kube.client.mistakes import explain_invalid_object, warn_of_str_in_secret_data
+from kube.client.mistakes import explain_invalid_object, warn_of_empty_manifest, warn_of_str_in_secret_data
 from kube.sdk import convert
 
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
@@ -86,7 +88,7 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
     if isinstance(source, os.PathLike) or (
         isinstance(source, str) and not _MANIFEST_TEXT_PATTERN.search(source)
     ):
-        for file in _list_manifest_files(Path(source).expanduser()):
+        for file in _list_manifest_files(expand_path(source)):
             yield from _parse_manifest(file.read_bytes(), str(file))
     elif isinstance(source, str | bytes):
         yield from _parse_manifest(source, name)
@@ -147,7 +149,11 @@ def _read_file(file: Any, name: str) -> Iterator[ManifestItem]:
 
 
 def _list_manifest_files(path: Path) -> list[Path]:
-    """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are skipped."""
+    """Returns the file itself, or the manifest files of a directory or pattern. As in kubectl, subdirectories are skipped."""
+    if not path.exists() and (matches := sorted(glob(str(path)))):  # noqa: PTH207  # the pattern may be absolute
+        return [
+            file for match in map(Path, matches) if match.exists() for file in _list_manifest_files(match)
+        ]
     if not path.is_dir():
         return [path]
     files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())
@@ -157,8 +163,10 @@ def _list_manifest_files(path: Path) -> list[Path]:
 
 
 def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
+    is_empty = True
     try:
         for document in parse_manifest_documents(text):
+            is_empty = False
             place = SourceLocation(name, document)
             with _add_location_to_errors(place):
                 decoded = serializer.decode_json_tree(document.json, serializer.STRICT)
@@ -167,6 +175,8 @@ def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
             yield from _flatten_lists(decoded.object, place)
     except DocumentError as error:
         raise bad_request(f"error parsing {name}: {error}") from None
+    if is_empty:
+        warn_of_empty_manifest(name)
 
 
 def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[ManifestItem]:

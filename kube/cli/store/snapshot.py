@@ -241,3 +241,9 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     except OSError as error:
         raise CommandError(f"cannot restore {error.filename or file}: {error.strerror}") from None
     click.echo(f"Restored {file} to {data_dir}")
+    if not bump_revision:
+        click.echo(
+            "Clients that are still running may have seen later revisions, and would miss changes. Restart them, "
+            "or restore with --bump-revision 1000000000 --mark-compacted.",
+            err=True,
+        )

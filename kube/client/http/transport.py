@@ -56,6 +56,8 @@ Without a timeout, a dead connection would look the same as an idle one.
 """
 WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
+MAX_SILENCE_WITH_BOOKMARKS: Final = 270.0
+"""A watch with bookmarks is considered dead after this many silent seconds. Servers send one every minute."""
 SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 BASE_DECOMPRESSION_LIMIT: Final = 32 << 20
@@ -361,6 +363,8 @@ class HTTPTransport:
             return aiohttp.ClientTimeout(total=REQUEST_TIMEOUT, sock_connect=CONNECT_TIMEOUT)
         seconds = watch_of.options.timeout_seconds
         silence = None if seconds is None else seconds + WATCH_GRACE
+        if silence is not None and watch_of.options.allow_watch_bookmarks:
+            silence = min(silence, MAX_SILENCE_WITH_BOOKMARKS)
         return aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT, sock_read=silence)
 
     # Credentials
