@@ -14,6 +14,7 @@ from kube.cli.errors import CommandError
 PACKAGE: Final = Path(__file__).parents[1]
 TEMPLATES: Final = {
     "operator": ("controller", ("pytest", "mypy"), "pytest"),
+    "jobs": ("jobs", ("pytest",), "pytest"),
     "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
     "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
 }
@@ -28,6 +29,7 @@ def init(template: str, directory: Path) -> None:
 
     \b
     operator  a custom resource class, its controller, tests and manifests
+    jobs      an aiohttp service whose Jobs are coroutines, and survive a crash
     web       a FastAPI application with a cluster inside
     what-if   scenarios for kube simulate, with a dump of a cluster
     """  # noqa: D301  # \b keeps click from wrapping the table
