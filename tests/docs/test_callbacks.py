@@ -87,7 +87,7 @@ def is_documented(method, stub, summary):
     return f"def {method}(" in stub or f"`{method}`" in summary.partition("describes its other methods")[2]
 
 
-def _parameters():
+def list_parameters():
     """The name and annotation of each parameter of a public function, constructor or method."""
     for module in map(import_module, PUBLIC):
         for name in module.__all__:
@@ -121,7 +121,7 @@ def test_each_parameter_for_a_callback_is_known_here():
     """One whose type is a function that returns an Awaitable needs no entry."""
     found = {
         name
-        for name, annotation in _parameters()
+        for name, annotation in list_parameters()
         if "Callable" in str(annotation)
         and "Awaitable" not in str(annotation)
         and not name.startswith(MADE_BY_THE_PROJECT)
