@@ -22,7 +22,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import is_host_code, require_non_async_function
 from kube.base.concurrency.checkpoints import checkpoint
-from kube.base.concurrency.host_tasks import call_async_host_function
+from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.concurrency.offload import offload
 from kube.base.logging import USER, get_logger
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
@@ -94,7 +94,7 @@ async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[
             number, call = pending.popleft()
             await checkpoint(queue="controllers")
             try:
-                results[number] = await call_async_host_function(call)
+                results[number] = await call()
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
                 results[number] = error
 
@@ -103,6 +103,10 @@ async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[
         if isinstance(result, BaseException) and not isinstance(result, (ApiError, OSError)):
             raise result
     return results
+
+
+async def _gather_host_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
+    return await gather_api_calls([partial(call_in_host_task, call) for call in calls])
 
 
 class ControllerManager(Actor[WaitSynced | ActivateController]):
@@ -283,7 +287,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             now=self.context.clock.now,
             monotonic=self.context.clock.monotonic,
             rng=self.context.rng.fork(name),
-            gather=gather_api_calls,
+            gather=gather_api_calls if is_built_in(name) else _gather_host_calls,
             enqueue_after=enqueue_after,
             rest=partial(checkpoint, queue="controllers"),
             metrics=self.context.metrics,

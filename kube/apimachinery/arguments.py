@@ -6,6 +6,7 @@ be secret.
 """
 
 import inspect
+import math
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -154,7 +155,7 @@ def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conver
     if value in (None, 0, "") and not default:
         return default
     if name in conversions:
-        with suppress(TypeError, ValueError):
+        with suppress(TypeError, ValueError, OverflowError):
             return conversions[name](value)
     raise TypeError(f"{owner}: {why}")
 
@@ -191,10 +192,10 @@ def _list_parameters(cls: Any) -> list[inspect.Parameter]:
 
 
 def require_positive(options: object, *names: str) -> None:
-    """Raises ValueError unless these attributes are greater than 0. A period of 0 would be a busy loop."""
+    """Raises ValueError unless these attributes are finite and greater than 0. A period of 0 would be a busy loop."""
     for name in names:
-        if not (value := getattr(options, name)) > 0:
-            raise ValueError(f"{name} must be greater than 0, not {value}")
+        if not 0 < (value := getattr(options, name)) < math.inf:
+            raise ValueError(f"{name} must be a finite number greater than 0, not {value}")
 
 
 def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
@@ -273,6 +274,12 @@ def _type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _item_type_error_message(path: str, value: Any, form: Any) -> str:
+    if (
+        get_origin(form) is Mapping
+        and get_args(form)[0] is str
+        and not all(isinstance(key, str) for key in value)
+    ):
+        return f"the keys of {path}: pass str"
     if Any in get_args(form):
         return ""
     if get_origin(form) is Mapping:

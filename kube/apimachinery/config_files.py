@@ -262,7 +262,7 @@ def _locate_and_describe_error(
 
 def suggest_name(given: str, allowed: Sequence[str], what: str) -> str:
     """Suggests the closest allowed name, or lists all of them if none is close."""
-    near = difflib.get_close_matches(given.lower().replace("_", "-"), allowed, 1, 0.6)
+    near = difflib.get_close_matches(str(given).lower().replace("_", "-"), allowed, 1, 0.6)
     return f"did you mean {near[0]}?" if near else f"the {what} are {', '.join(allowed)}"
 
 

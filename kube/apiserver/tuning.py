@@ -40,6 +40,8 @@ class Tuning(Struct, frozen=True, kw_only=True):
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
             if getattr(self, name) < 0:
                 raise ValueError(f"--{name.replace('_', '-')} can not be negative value")
+        if self.event_ttl >= 1 << 32:
+            raise ValueError("--event-ttl is too long: use 0 to keep Events until they are deleted")
         for name in ("request_timeout", "min_request_timeout"):
             if getattr(self, name) is not None and not getattr(self, name) > 0:
                 raise ValueError(f"--{name.replace('_', '-')} must be positive")

@@ -314,6 +314,14 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _check_values(self) -> None:
         require_positive(self, "max_events", "node_monitor_period", "node_monitor_grace_period")
+        if self.clock is not None and not all(
+            hasattr(self.clock, each) for each in ("now", "monotonic", "sleep")
+        ):
+            raise TypeError(f"clock is a LoopClock or another Clock, not {type(self.clock).__name__}")
+        if self.simulation is not None and not hasattr(self.simulation, "node_configs"):
+            raise TypeError(f"simulation is a ClusterScript, a dict or a file, not {self.simulation!r}")
+        if not all(hasattr(each, "initial_node_configs") for each in self.node_groups):
+            raise TypeError("node_groups is a list of NodeGroup")
         for name in ("data_dir", "image_dir"):
             if (path := getattr(self, name)) is not None:
                 force_setattr(self, name, pin_path(name, path))

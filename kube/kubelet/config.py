@@ -146,6 +146,14 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     def _validation_errors(self) -> Iterator[str]:
         yield from names.name_is_dns_subdomain(self.node_name)
+        for field in ("node_status_report_frequency", "container_backoff_initial", "container_backoff_max"):
+            if not getattr(self, field) >= 0:
+                yield f"{field} is 0 or more seconds, not {getattr(self, field)}"
+        for field in ("operating_system", "architecture"):
+            yield from (f"{field}: {why}" for why in names.check_label_value(getattr(self, field)))
+        for field in ("node_ip", "external_ip", "kernel_version", "os_image", "kubelet_version"):
+            if not getattr(self, field).isprintable():
+                yield f"{field} has a character that is not printable"
         if not 0 <= self.port <= 65535:
             yield f"port is 0 to 65535, not {self.port}"
         if self.node_lease_duration_seconds >= 1 << 31:

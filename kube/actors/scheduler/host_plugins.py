@@ -11,7 +11,7 @@ from typing import Any, Final
 import numpy as np
 
 from kube.base.callbacks import call_host_function
-from kube.base.concurrency.host_tasks import call_async_host_function
+from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.logging import USER, get_logger
 from kube.scheduler.config.load import to_plugin_factory
 from kube.scheduler.framework.cycle_state import CycleState
@@ -45,7 +45,7 @@ class _GuardedPlugin:
 
     async def _call_async(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:
         async with asyncio.timeout(PRE_BIND_TIMEOUT_SECONDS):
-            return self._check_result(name, await call_async_host_function(method, *arguments), arguments)
+            return self._check_result(name, await call_in_host_task(method, *arguments), arguments)
 
     def _check_result(self, name: str, result: Any, arguments: tuple[Any, ...]) -> Any:
         state = arguments[0] if arguments else None

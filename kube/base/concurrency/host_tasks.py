@@ -51,16 +51,19 @@ async def stop_host_tasks(tasks: Iterable[asyncio.Task[Any]], seconds: float = S
     running = [task for task in tasks if task is not asyncio.current_task()]
     for task in running:
         task.cancel()
-    await abort_tasks(await wait_for_tasks(running, seconds))
+    try:
+        await wait_for_tasks(running, seconds)
+    finally:  # the caller may be aborted itself
+        await abort_tasks([task for task in running if not task.done()])
 
 
-async def wait_for_tasks(tasks: list[asyncio.Task[Any]], seconds: float) -> list[asyncio.Task[Any]]:
-    """Waits for at most ``seconds`` in total, and returns the tasks that have not finished."""
+async def wait_for_tasks(tasks: list[asyncio.Task[Any]], seconds: float) -> None:
+    if not tasks:
+        return
     with suppress(TimeoutError):
         async with loop_lag_tolerant_timeout(seconds):
             for task in tasks:
                 await wait_for_task(task)
-    return [task for task in tasks if not task.done()]
 
 
 async def abort_tasks(tasks: list[asyncio.Task[Any]]) -> None:
@@ -68,11 +71,14 @@ async def abort_tasks(tasks: list[asyncio.Task[Any]]) -> None:
     for task in tasks:
         get_logger(USER).warning("a task did not stop in time, and is aborted", task=task.get_name())
         task.cancel()
-    for task in await wait_for_tasks(tasks, _ABORT_SECONDS):
-        coroutine: Any = task.get_coro()
-        with suppress(Exception, asyncio.CancelledError):  # the coroutine may await again while it is closed
-            coroutine.close()
-        task.cancel()
+    try:
+        await wait_for_tasks(tasks, _ABORT_SECONDS)
+    finally:
+        for task in tasks:
+            coroutine: Any = task.get_coro()
+            with suppress(Exception, asyncio.CancelledError):  # it may await again while it is closed
+                coroutine.close()
+            task.cancel()
     await wait_for_tasks(tasks, _ABORT_SECONDS)
 
 
@@ -91,6 +97,20 @@ class HostTaskOwner(TaskOwner):
     async def aclose(self) -> None:
         self.closed = True
         await stop_host_tasks(reversed(self.running()))
+
+
+async def call_in_host_task(function: Callable[..., Awaitable[T]], *arguments: Any) -> T:
+    """Like ``call_async_host_function``, but the caller can be cancelled even if the function ignores that."""
+    owner = TaskOwner("host", on_error=lambda *_: None)
+    task = owner.start(
+        call_async_host_function(function, *arguments), name=getattr(function, "__name__", "call")
+    )
+    try:
+        await wait_for_task(task)
+    except asyncio.CancelledError:
+        await stop_host_tasks([task])
+        raise
+    return task.result()
 
 
 def _close_if_never_started(coro: Coroutine[Any, Any, Any]) -> None:
