@@ -322,6 +322,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             raise TypeError(f"simulation is a ClusterScript, a dict or a file, not {self.simulation!r}")
         if not all(hasattr(each, "initial_node_configs") for each in self.node_groups):
             raise TypeError("node_groups is a list of NodeGroup")
+        if "" in (self.authentication, self.authorization):
+            raise ValueError("the path of authentication or authorization is empty")
         for name in ("data_dir", "image_dir"):
             if (path := getattr(self, name)) is not None:
                 force_setattr(self, name, pin_path(name, path))

@@ -151,7 +151,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 yield f"{field} is 0 or more seconds, not {getattr(self, field)}"
         for field in ("operating_system", "architecture"):
             yield from (f"{field}: {why}" for why in names.check_label_value(getattr(self, field)))
-        for field in ("node_ip", "external_ip", "kernel_version", "os_image", "kubelet_version"):
+        for field in ("external_ip", "kernel_version", "os_image", "kubelet_version"):
             if not getattr(self, field).isprintable():
                 yield f"{field} has a character that is not printable"
         if not 0 <= self.port <= 65535:
@@ -187,6 +187,10 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
             yield from (f"taint {taint.key!r}: {why}" for why in problems)
             if kinds.count((taint.key, taint.effect)) > 1:
                 yield f"taint {taint.key!r}: two taints have this key and the effect {taint.effect}"
+        try:
+            ipaddress.ip_address(self.node_ip)
+        except ValueError as error:
+            yield f"node_ip: {error}"
         if self.pod_cidr:
             try:
                 ipaddress.ip_network(self.pod_cidr)
