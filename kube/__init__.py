@@ -3,8 +3,8 @@
 import sys
 from typing import TYPE_CHECKING
 
-from kube.base.aliases import AliasFinder, LeftoverDirectoryFinder
-from kube.base.exports import ImportSuggestionFinder, lazy_exports
+from kube.base.aliases import AliasFinder
+from kube.base.exports import lazy_exports
 from kube.base.version import VERSION
 
 if TYPE_CHECKING:
@@ -162,5 +162,4 @@ __all__ = [
 
 __version__ = VERSION
 
-sys.meta_path.insert(0, LeftoverDirectoryFinder)
-sys.meta_path += (AliasFinder, ImportSuggestionFinder)
+sys.meta_path.insert(0, AliasFinder)

@@ -81,18 +81,16 @@ def _resolve_moved_module(earlier: str) -> str:
 
 
 class AliasFinder:
-    """Imports moved modules by their old names. It is last in ``sys.meta_path``, so it only sees modules that
-    don't exist.
+    """Imports moved modules by their old names. It is first in ``sys.meta_path``, because git leaves the
+    ``__pycache__`` of a moved package behind, and Python would import that directory as an empty package.
     """
 
     @classmethod
-    def find_spec(
-        cls, name: str, _path: Sequence[str] | None, _target: object = None, /
-    ) -> ModuleSpec | None:
+    def find_spec(cls, name: str, path: Sequence[str] | None, _target: object = None, /) -> ModuleSpec | None:
+        if name not in _ALIASED_NAMES or ((found := PathFinder.find_spec(name, path)) and found.origin):
+            return None
         is_package = any(earlier.startswith(f"{name}.") for earlier in MOVED_MODULES)
-        if is_package or name in MOVED_MODULES:
-            return ModuleSpec(name, cls, is_package=is_package)  # type: ignore[arg-type]  # a duck-typed loader
-        return None
+        return ModuleSpec(name, cls, is_package=is_package)  # type: ignore[arg-type]  # a duck-typed loader
 
     @staticmethod
     def create_module(_spec: ModuleSpec) -> None:
@@ -116,19 +114,6 @@ class AliasFinder:
             name,
             "exec",
         )
-
-
-class LeftoverDirectoryFinder:
-    """Lets an alias win over the directory of a package that has moved. Git leaves it behind if it holds a
-    ``__pycache__``, and Python would import it as an empty namespace package. This finder is first in
-    ``sys.meta_path``.
-    """
-
-    @staticmethod
-    def find_spec(name: str, path: Sequence[str] | None, _target: object = None, /) -> ModuleSpec | None:
-        if name in _ALIASED_NAMES and (found := PathFinder.find_spec(name, path)) and found.origin is None:
-            return AliasFinder.find_spec(name, path)
-        return None
 
 
 def build_moved_module_getattr(package: str) -> Callable[[str], Any]:

@@ -21,7 +21,6 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.arguments import check_argument_types, reject_use_as_path, with_signature_of
-from kube.apimachinery.meta.hints import add_json_hint
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
@@ -334,7 +333,6 @@ class Cluster:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        add_json_hint(error)
         await self.stop()
 
     if not TYPE_CHECKING:  # hide these methods, so that type checkers report the mistakes

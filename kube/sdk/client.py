@@ -20,7 +20,6 @@ from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
 from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.meta.hints import add_json_hint
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -188,7 +187,6 @@ class Client(ObjectClient):
         return self
 
     async def __aexit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
-        add_json_hint(error)
         await self.aclose()
 
     async def version(self) -> dict[str, str]:

@@ -194,10 +194,6 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     __tracebackhide__ = True
     try:
         yield from _explain_deadlock_on_error(item)
-    except TypeError as error:
-        if hints := sys.modules.get("kube.apimachinery.meta.hints"):  # otherwise the test has no API objects
-            hints.add_json_hint(error)
-        raise
     finally:
         # Check after the test has run, because a test can request a fixture dynamically.
         if why := _explain_ignored_cluster_marker(item):

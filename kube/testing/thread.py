@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self
 
 from kube.apimachinery.arguments import with_signature_of
-from kube.apimachinery.meta.hints import add_json_hint
 from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
 from kube.base.private_files import private_temporary_directory
@@ -123,7 +122,6 @@ class KubeServer(BlockingProxy):
         return self
 
     def __exit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
-        add_json_hint(error)
         self._parts.close()
 
     add_node = blocking_method(Cluster.add_node)

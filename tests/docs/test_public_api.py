@@ -35,6 +35,7 @@ RELEASED = Path(__file__).with_name("released_imports.txt")
 def test_a_public_module_has_the_same_names_for_type_checkers_and_programs(package: str) -> None:
     module = import_module(package)
     assert set(module.__all__) - {"__version__"} == origins(package).keys() == module._ORIGINS.keys()
+    assert set(module.__all__) <= set(dir(module))
     for name, (origin, original) in origins(package).items():
         assert getattr(module, name) is getattr(import_module(origin), original)
     with pytest.raises(AttributeError, match="has no attribute 'Nothing'"):

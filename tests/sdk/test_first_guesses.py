@@ -1,7 +1,6 @@
 """What a Python developer types first either works, or gets a message with the spelling that does."""
 
 import asyncio
-import json
 import re
 from datetime import UTC, datetime, timedelta
 
@@ -66,13 +65,7 @@ WRONG = {
     "await cluster.add_node('node-0')": "is running already",
     "cluster.faults.fail(status=200)": "from 400 to 599",
     "kube.Cluster(node=3)": "did you mean nodes?",
-    "from kube import Pod": "use from kube.api.types.core_v1 import Pod",
-    "from kube import ObjectMeta": "use from kube.apimachinery.meta.v1 import ObjectMeta",
-    "from kube import NotFound": "use from kube import NotFoundError",
-    "from kube.models import Pod": "use from kube.api.types.core_v1 import Pod",
-    "from kube import models": "use from kube.api.types.core_v1 import Pod",
     "import kube.base.distribution_name": "write import kube",
-    "kube.on.create('configmaps')": "use kube.Controller(",
     "kube.Cluster(port=0)": "did you mean listen?",
     "kube.Cluster(version='1.34')": "did you mean kubernetes_version?",
     "kube.Cluster().__enter__()": "async with Cluster(), or in synchronous code: with kube.testing.KubeServer()",
@@ -87,7 +80,6 @@ WRONG = {
     "await c.delete('deployment', 'web', wait=True)": "call wait_for_deletion",
     "[each async for _, each in c.watch('pods')]": "use event.type and event.object",
     "c.delte": "did you mean delete?",
-    "from kube import KubeServer": "use from kube.testing import KubeServer",
 }
 
 
@@ -233,24 +225,6 @@ async def test_a_cluster_whose_manifests_are_refused_leaves_nothing_running():
     with pytest.raises(kube.ApiError, match="Website"):
         await kube.Cluster(manifests=SITE).start()
     assert asyncio.all_tasks() == before
-
-
-async def test_the_error_of_json_dumps_names_to_dict_when_it_leaves_a_cluster_or_client():
-    hint = re.escape("kube.to_dict(obj)")
-    with pytest.raises(TypeError, match=hint):
-        async with kube.Cluster(nodes=0) as cluster:
-            json.dumps(await cluster.client.get("namespace/default"))
-    with KubeServer(nodes=0) as server, pytest.raises(TypeError, match=hint):
-        async with kube.Client.from_kubeconfig(server.kubeconfig) as client:
-            json.dumps(await client.get("namespace/default"))
-    with pytest.raises(TypeError, match=hint), KubeServer(nodes=0) as server:
-        json.dumps(server.client.get("namespace/default"))
-
-
-async def test_the_error_of_json_dumps_names_to_dict_for_a_list_too():
-    with pytest.raises(TypeError, match=re.escape("kube.to_dict(obj)")):
-        async with kube.Cluster(nodes=0) as cluster:
-            json.dumps(await cluster.client.list("namespaces"))
 
 
 async def test_fastapi_rejects_an_object_or_a_list_with_a_hint():

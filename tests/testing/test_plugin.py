@@ -170,15 +170,3 @@ def test_a_blocking_call_to_the_server_on_the_same_loop_is_reported(
     ):
         assert "Use the fixture kube_server" in text
         assert re.search(r"blocked here:.*line \d+, in test_", text, re.DOTALL)
-
-
-def test_a_test_that_passes_an_api_object_to_json_dumps_is_told_about_to_dict(tmp_path: Path) -> None:
-    source = """
-        import json
-        from kube.api.types.core_v1 import Pod
-        def test_pod(): json.dumps({"items": [Pod()]}, indent=2)
-        def test_set(): json.dumps({1})
-    """
-    failures = Session(tmp_path, source).failures
-    assert "kube.to_dict(obj)" in failures["test_pod"].longreprtext
-    assert "to_dict" not in failures["test_set"].longreprtext

@@ -5,7 +5,6 @@ simpler, but would slow down every attribute access.
 """
 
 import builtins
-import traceback
 from collections.abc import Iterable
 from typing import Any, Final, NoReturn
 
@@ -18,7 +17,6 @@ _OBJECT_HINTS: Final = {
     "namespace": ".metadata.namespace",
     "to_dict": "kube.to_dict(obj)",
 }
-_JSON_HINT: Final = "The json module does not know API objects: convert each one with kube.to_dict(obj)."
 
 
 class _WrongAttributeHintDescriptor:
@@ -42,19 +40,6 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 def reject_use_as_dict(obj: object) -> NoReturn:
     """Stands in for ``keys``, which ``dict(obj)``, ``**obj`` and FastAPI's encoder call."""
     raise TypeError(f"{type(obj).__name__} is not a dict: convert each API object with kube.to_dict(obj)")
-
-
-def add_json_hint(error: object) -> None:
-    """Adds a note to ``error`` if the json module raised it for an API object or a list of them.
-
-    The json module calls nothing on an object that it rejects, so the note can only be added while the error propagates.
-    """
-    if isinstance(error, TypeError) and _JSON_HINT not in getattr(error, "__notes__", ()):
-        for frame, _ in traceback.walk_tb(error.__traceback__):
-            if frame.f_code.co_qualname == "JSONEncoder.default":
-                cls = type(frame.f_locals.get("o"))
-                if issubclass(cls, ApiStruct) or getattr(cls, "keys", None) is reject_use_as_dict:
-                    error.add_note(_JSON_HINT)
 
 
 def install_attribute_hints(values: Iterable[Any]) -> None:
