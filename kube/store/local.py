@@ -170,7 +170,12 @@ class LocalStore(RangeReader):
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
-        if type(request.key) is not bytes or request != Range(request.key):
+        if (
+            type(request.key) is not bytes
+            or request.range_end != b""
+            or request.sort_order
+            or request.sort_target
+        ):
             request = coerce_range(request)
         if not request.key:
             raise EmptyKeyError
