@@ -37,7 +37,7 @@ AGGREGATION_THRESHOLD: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
 SPAM_BURST: Final = 25
 SPAM_RATE: Final = 1 / 300
-"""The rate limit in events per second. After the first 25 events about an object, a source may write one
+"""The rate limit in events per second. After the first 25 events of a type about an object, a source may write one
 every 5 minutes.
 """
 
@@ -157,7 +157,7 @@ class EventCorrelator:
         self._histories: LruCache[tuple[str, ...], tuple[_EventWithTimestamp, ...] | _EventHistory] = (
             LruCache(capacity, capacity * 512, lambda about, _: len("".join(about)))
         )
-        """The event history for each pair of source and object."""
+        """The event history for each source, object and type, so that Normal events never crowd out a Warning."""
 
     def correlate(self, event: Event, now: float) -> Event | None:
         """Returns the event to write, or None if the source has exceeded its rate limit for the object."""
@@ -165,7 +165,7 @@ class EventCorrelator:
             return self._correlate_by_message_digest(event, now)
         of = event.involved_object
         reporter = event.reporting_component, event.reporting_instance
-        about = (*reporter, of.kind, of.namespace, of.name, of.uid, of.api_version)
+        about = (*reporter, of.kind, of.namespace, of.name, of.uid, of.api_version, event.type)
         history = self._histories.get(about, ())
         if isinstance(history, tuple):
             this = _EventWithTimestamp(event, now)
@@ -214,7 +214,7 @@ class _EventSeriesCount(Struct, frozen=True, gc=False):
 
 
 class _EventHistory(Struct, eq=False, gc=False):
-    """The events of one source about one object."""
+    """The events of one source and type about one object."""
 
     at: float
     """The time of the last event."""
