@@ -26,6 +26,7 @@ from kube.client import models
 
 _MAX_ERRORS_SHOWN: Final = 5
 _UNKNOWN_FIELD_PATTERN: Final = re.compile(r'unknown field "(.*?)"')
+_NAIVE_TIME_PATTERN: Final = re.compile(r'Invalid value: "\d{4}-\d\d-\d\dT[\d:.]+"')
 _PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
@@ -65,6 +66,7 @@ def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> I
     try:
         yield
     except InvalidError as error:
+        add_time_zone_hint(error)
         if isinstance(patch, Mapping) and not resource.is_custom and subresource in ("", "status"):
             # Don't report unknown fields, because valid patch directives such as $patch look like unknown
             # fields.
@@ -76,6 +78,17 @@ def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> I
             for why in found[:_MAX_ERRORS_SHOWN]:
                 error.add_note(why)
         raise
+
+
+def add_time_zone_hint(error: ApiError) -> None:
+    """Explains why a naive datetime is invalid. The server only names a format or a regular expression."""
+    if any(_NAIVE_TIME_PATTERN.match(each.message) for each in error.causes):
+        error.message += "; a time needs a time zone, as in client.now() or datetime.now(UTC)"
+        error.args = (error.message,)
+
+
+def warn_of_ignored_status(resource: Resource) -> None:
+    _warn_at_user_call_site(f'{resource.kind} is patched without its status: pass subresource="status"')
 
 
 def add_status_subresource_hint(error: ApiError, resource: Resource, subresource: str) -> None:

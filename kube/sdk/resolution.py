@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.http.transport import HTTPTransport
@@ -130,6 +130,9 @@ class ResolvingClient(TypedClient):
                 )
         except NotFoundError as error:
             mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)
+            raise
+        except InvalidError as error:
+            mistakes.add_time_zone_hint(error)
             raise
         except (ApiError, AttributeError, TypeError) as error:
             if (
