@@ -1,8 +1,8 @@
 """The methods of the public client that read and write objects."""
 
 import os
-from collections.abc import Callable, Iterable, Mapping
-from copy import copy
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias, overload
 
@@ -26,15 +26,17 @@ from kube.sdk.resolution import ResolvingClient, get_user_class
 
 if TYPE_CHECKING:
     from kube.client.classes import codec
-    from kube.client.classes import transport as class_transport
     from kube.client.classes.model import CustomResource
-    from kube.sdk import conditions, manifests, owners, sources
+    from kube.sdk import manifests, owners, sources
+    from kube.sdk.status import changes as status_changes
+    from kube.sdk.status import writer as status_writer
+    from kube.sdk.status.history import CallHistory
 else:
     # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
-    class_transport = LazyModule("kube.client.classes.transport")
     codec = LazyModule("kube.client.classes.codec")
     sources = LazyModule("kube.sdk.sources")
-    conditions = LazyModule("kube.sdk.conditions")
+    status_changes = LazyModule("kube.sdk.status.changes")
+    status_writer = LazyModule("kube.sdk.status.writer")
     manifests = LazyModule("kube.sdk.manifests")
     owners = LazyModule("kube.sdk.owners")
 
@@ -62,14 +64,39 @@ class ObjectClient(ResolvingClient):
         self.clock = SystemClock() if clock is None else clock
         self._field_manager = "kube-actors"
         self._recorder: EventRecorder | None = None
+        self._history: CallHistory | None = None
+        self._cache: Transport | None = None
+        self._uncached: ObjectClient | None = None
+
+    def _copy(self, **attributes: Any) -> Self:
+        # copy.copy is slow here, because it looks up missing attributes, for which Client suggests names.
+        other = object.__new__(type(self))
+        other.__dict__.update(self.__dict__, **attributes)
+        return other
 
     def _copy_for_controller(self, name: str, transport: Transport, recorder: EventRecorder) -> Self:
         """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
         client's transport.
         """
-        other = copy(self)
-        other.transport, other._field_manager, other._recorder = transport, name, recorder  # noqa: SLF001  # accesses another instance of this class
-        return other
+        return self._copy(transport=transport, _field_manager=name, _recorder=recorder)
+
+    def _copy_for_call(self, history: "CallHistory", cache: Transport) -> Self:
+        """Returns the client for one call of a controller's function."""
+        return self._copy(transport=history, _history=history, _cache=cache, _uncached=None)
+
+    @property
+    def cached(self) -> Self:
+        """A client whose ``get`` and ``list`` read the controller's informers. They may lag behind other
+        writers, but never behind the controller's own writes. They raise LookupError for a kind that the
+        controller does not watch. Outside of a controller, this is the client itself.
+        """
+        if self._history is None or self._cache is None:
+            return self
+        return self._copy(transport=self._history.wrap(self._cache), _cache=None, _uncached=self)
+
+    def now(self) -> datetime:
+        """Returns the time in UTC. The client of an embedded cluster follows its virtual time and its jumps."""
+        return datetime.fromtimestamp(self.clock.now(), UTC)
 
     # Reading
 
@@ -345,7 +372,7 @@ class ObjectClient(ResolvingClient):
         if models.is_kubernetes_client_model(patch):
             patch = models.to_manifest(patch)
         with mistakes.annotate_patch_errors(patch, resource, subresource):
-            return await super().patch(
+            patched: T = await super().patch(
                 get_user_class(kind) or resource,
                 name,
                 patch,
@@ -357,6 +384,11 @@ class ObjectClient(ResolvingClient):
                 field_validation=field_validation,
                 force=force,
             )
+        # Manifests often have a status that nobody means to write, so an apply gets no warning.
+        may_ignore_status = not subresource and type != "apply" and resource.subresource("status")
+        if may_ignore_status and status_changes.is_status_ignored(patch, patched):
+            mistakes.warn_of_ignored_status(resource)
+        return patched
 
     async def delete(
         self,
@@ -424,33 +456,44 @@ class ObjectClient(ResolvingClient):
         fields: Mapping[str, Any] | Struct | None = None,
     ) -> T:
         """Sets a status condition for the object's current generation. A ``status`` of None means Unknown.
-        ``fields`` holds other status fields to set in the same request: a dict with JSON names, or an instance
-        of the status class, all of whose fields are set unless they are None or empty by default.
 
-        Writes nothing if the status already has these values. Raises ConflictError if the object has changed
-        since it was read.
+        ``fields`` holds other status fields to set in the same request. A dict is a merge patch with JSON names.
+        An instance of the status class replaces each field, except one that defaults to None or empty and was
+        not passed to the constructor.
+
+        Writes nothing if the status already has these values. Raises ConflictError if this condition or one of
+        these fields has changed since the object was read, unless the same reconcile has changed it.
         """
         if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
             raise TypeError("set_condition needs the object that the server has returned")
-        value = status if isinstance(status, str) else "Unknown" if status is None else str(bool(status))
-        if value not in ("True", "False", "Unknown"):
-            raise ValueError(f"the status of a condition is True, False or None, not {status!r}")
-        condition: dict[str, Any] = {
-            "type": type,
-            "status": value,
-            "reason": reason or {"True": type, "False": f"Not{type}"}.get(value, value),
-            "message": message,
-        }
-        if obj.metadata.generation:
-            condition["observedGeneration"] = obj.metadata.generation
-        stored = obj
-        if isinstance(transport := self._get_transport_for(obj.__class__), class_transport.ClassTransport):
-            # The patch replaces all conditions, and the class may show only a part of them.
-            resource, _, namespace = await self._resolve_target(obj, "", None)
-            stored = await transport.read_stored(obj, resource, namespace) or obj
-        others = {key: value for key, value in codec.to_tree(fields or {}).items() if key != "conditions"}
-        patch = conditions.build_status_patch(codec.to_tree(stored), condition, others, self.clock.now())
-        return obj if patch is None else await self.patch(obj, patch, type="merge", subresource="status")
+        condition = status_changes.build_condition(type, status, reason, message)
+        writer = await self._create_status_writer(obj)
+        written: T = await writer.set_condition(condition, fields or {}, self.clock.now())
+        return written
+
+    async def update_status(
+        self,
+        obj: T | Mapping[str, Any],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        field_manager: str = "",
+    ) -> T:
+        """Replaces the status. All other fields of ``obj`` except its metadata are ignored. Raises ConflictError
+        if the object has changed since it was read, unless the same reconcile has changed it.
+        """
+        update: Callable[[Any], Awaitable[T]] = partial(
+            super().update_status, namespace=namespace, dry_run=dry_run, field_manager=field_manager
+        )
+        if self._history is None or not isinstance(getattr(obj, "metadata", None), ObjectMeta):
+            return await update(obj)
+        writer = await self._create_status_writer(obj)
+        written: T = await writer.update_status(update)
+        return written
+
+    async def _create_status_writer(self, obj: Any) -> "status_writer.StatusWriter":
+        resource, _, _ = await self._resolve_target(obj, "", None)
+        return status_writer.StatusWriter(self._uncached or self, self._history, resource, obj)
 
     async def scale(
         self,

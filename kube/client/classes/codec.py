@@ -106,6 +106,13 @@ def decode_tree(cls: type[T], tree: Mapping[str, Any]) -> T:
     return found
 
 
+def decode_value(annotation: Any, tree: Any) -> Any:
+    """Converts the value of one field. Raises msgspec.ValidationError."""
+    form = serializer.ensure_decoder(annotation)
+    data = serializer.encode(_normalize(tree, inspect.type_info(form)))
+    return msgspec.json.decode(data, type=form, dec_hook=_decode_scalar)
+
+
 def build_invalid_error(tree: Mapping[str, Any], causes: list[field.FieldError]) -> errors.ApiError:
     metadata, group = tree.get("metadata"), tree["apiVersion"].rpartition("/")[0]
     name = metadata.get("name", "") if isinstance(metadata, Mapping) else ""
@@ -153,6 +160,8 @@ def is_nullable(info: inspect.Type) -> bool:
         return is_nullable(info.type)
     if isinstance(info, inspect.UnionType):
         return any(map(is_nullable, info.types))
+    if isinstance(info, inspect.LiteralType):
+        return None in info.values
     return isinstance(info, inspect.NoneType | inspect.AnyType | inspect.RawType)
 
 
@@ -189,6 +198,11 @@ def _omit_absent_fields(value: Any) -> Any:
     if isinstance(value, Mapping):
         return {key: _omit_absent_fields(item) for key, item in value.items()}
     return [_omit_absent_fields(item) for item in value] if isinstance(value, list | tuple) else value
+
+
+@cache_by_class
+def get_fields(cls: type[Struct]) -> tuple[msgspec.structs.FieldInfo, ...]:
+    return msgspec.structs.fields(cls)
 
 
 @cache_by_class

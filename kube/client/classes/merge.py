@@ -6,14 +6,15 @@ that the class shows, and ``new`` is the instance to write.
 """
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NoReturn
 
+import msgspec
 from msgspec import inspect
 
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.meta.v1 import Condition
 from kube.apimachinery.serializer import encode, is_json_equal
-from kube.client.classes.codec import RECORD_TYPES, is_empty, unwrap
+from kube.client.classes.codec import RECORD_TYPES, decode_value, is_empty, to_tree, unwrap
 
 _ANY = inspect.AnyType()
 
@@ -31,6 +32,21 @@ def merge_changes(stored: Any, seen: Any, new: Any, info: inspect.Type, path: st
     return new
 
 
+def merge_value(stored: Any, new: Any, annotation: Any, path: str) -> Any:
+    """Like ``merge_changes``, for one field with this annotation."""
+    if stored == new or not _may_hide_fields(stored):
+        return new
+    try:
+        seen = to_tree(decode_value(annotation, stored))
+    except msgspec.ValidationError:
+        return new
+    return merge_changes(stored, seen, new, inspect.type_info(annotation), path)
+
+
+def _may_hide_fields(stored: Any) -> bool:
+    return isinstance(stored, dict) or (isinstance(stored, list) and any(map(_may_hide_fields, stored)))
+
+
 def _merge_objects(stored: Any, seen: Any, new: Any, info: inspect.Type, path: str) -> dict[str, Any]:
     types = {each.encode_name: each.type for each in info.fields} if isinstance(info, RECORD_TYPES) else {}
     other = info.value_type if isinstance(info, inspect.DictType) else _ANY
@@ -45,10 +61,12 @@ def _merge_objects(stored: Any, seen: Any, new: Any, info: inspect.Type, path: s
 
 def _merge_lists(stored: Any, seen: Any, new: Any, info: inspect.Type, path: str) -> list[Any]:
     item_type = getattr(unwrap(info), "item_type", _ANY)
-    keys = _find_declared_keys(info) or _guess_keys(item_type, seen, new)
+    declared = _find_declared_keys(info)
+    keys = declared or _guess_keys(item_type, seen, new)
 
     def identify(item: Any) -> bytes:
-        return encode([item.get(key) for key in keys] if keys and isinstance(item, dict) else item)
+        identity = [item.get(key) for key in keys] if keys and isinstance(item, dict) else item
+        return msgspec.json.encode(identity, order="sorted")
 
     unclaimed: dict[bytes, list[int]] = {}
     for index, item in enumerate(seen):
@@ -56,18 +74,27 @@ def _merge_lists(stored: Any, seen: Any, new: Any, info: inspect.Type, path: str
     origins = [same.pop(0) if (same := unclaimed.get(identify(item))) else None for item in new]
     gone = sorted(index for same in unclaimed.values() for index in same)
     come = [index for index, origin in enumerate(origins) if origin is None]
-    if not keys and come and any(_has_unknown_fields(stored[index], seen[index]) for index in gone):
-        # Without keys, an item that differs was edited if it is still in its place.
-        if gone != come:
-            raise bad_request(
-                f"{path[1:]}: the stored items have fields that the class lacks, and it is unclear which new "
-                'item replaces which: annotate the list with list_type("map", KEY), or use patch'
-            )
-        origins = [index if origin is None else origin for index, origin in enumerate(origins)]
+    # Of several items that look the same, it is unclear which one was removed.
+    for at in origins:
+        if at is not None and any(stored[twin] != stored[at] for twin in unclaimed[identify(seen[at])]):
+            _refuse_ambiguous_list(path)
+    has_certain_keys = bool(declared) or keys == ("type",)
+    if come and not has_certain_keys and any(_has_unknown_fields(stored[at], seen[at]) for at in gone):
+        # A single item that differs was edited if it is still in its place. A new name may be a new item.
+        if keys or gone != come or len(come) > 1:
+            _refuse_ambiguous_list(path)
+        origins[come[0]] = come[0]
     return [
         item if at is None else merge_changes(stored[at], seen[at], item, item_type, f"{path}[{at}]")
         for item, at in zip(new, origins, strict=True)
     ]
+
+
+def _refuse_ambiguous_list(path: str) -> NoReturn:
+    raise bad_request(
+        f"{path[1:]}: the stored items have fields that the class lacks, and it is unclear which new "
+        'item replaces which: annotate the list with list_type("map", KEY), or use patch'
+    )
 
 
 def _find_declared_keys(info: inspect.Type) -> Sequence[str]:

@@ -1,6 +1,8 @@
 """The base classes of custom resources, and the annotations for what a Python type can't say."""
 
+import weakref
 from collections.abc import Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, TypedDict, Unpack, dataclass_transform
 
@@ -99,6 +101,11 @@ class CrdOptions(TypedDict, total=False):
 _NOT_INHERITED: Final = ("kind", "plural", "short_names")
 _STRUCT_OPTIONS: Final = ("cache_hash", "dict", "eq", "frozen", "gc", "kw_only", "order", "rename", "weakref")
 
+_GIVEN_FIELDS: Final[dict[int, tuple[object, tuple[str, ...]]]] = {}
+"""The names of the constructor's arguments, by the id of the instance, with a weak reference that removes the
+entry. Equal instances may differ here, so they can't be the keys.
+"""
+
 
 class _ModelMeta(StructMeta):
     """Takes the keywords of the class statement, and makes all fields keyword-only, which msgspec does not
@@ -121,6 +128,15 @@ class _ModelMeta(StructMeta):
         namespace["_options"] = MappingProxyType(options)
         return super().__new__(cls, name, bases, namespace, **{"kw_only": True, **given})
 
+    if not TYPE_CHECKING:  # type checkers would take this for the signature of each constructor
+
+        def __call__(cls, /, *arguments: Any, **keywords: Any) -> Any:
+            instance = super().__call__(*arguments, **keywords)
+            key = id(instance)
+            reference = weakref.ref(instance, partial(_GIVEN_FIELDS.pop, key))
+            _GIVEN_FIELDS[key] = reference, (*cls.__struct_fields__[: len(arguments)], *keywords)
+            return instance
+
     @classmethod
     def _build_base_with_type_meta(cls, bases: tuple[type, ...], kind: str, options: dict[str, Any]) -> type:
         # From Python 3.14 on, a class body's annotations are lazy and can't be extended. A base class can.
@@ -139,6 +155,7 @@ class Model(
     metaclass=_ModelMeta,
     frozen=True,
     gc=True,
+    weakref=True,
     rename="camel",
     omit_defaults=False,
     forbid_unknown_fields=False,
@@ -171,6 +188,14 @@ class CustomResource(Model):
     if TYPE_CHECKING:
 
         def __init_subclass__(cls, **options: Unpack[CrdOptions]) -> None: ...
+
+
+def get_omitted_fields(instance: Model) -> set[str]:
+    """Returns the fields that were not passed to the constructor. An instance from the server or from
+    ``replace`` has all of its fields.
+    """
+    entry = _GIVEN_FIELDS.get(id(instance))
+    return set() if entry is None else set(instance.__struct_fields__).difference(entry[1])
 
 
 def get_class_options(cls: type) -> Mapping[str, Any]:

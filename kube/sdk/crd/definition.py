@@ -18,6 +18,8 @@ from kube.apimachinery.errors import bad_request
 from kube.client.classes import codec
 from kube.client.classes.model import CustomResource, PrinterColumn, ScaleSubresource, get_class_options
 from kube.client.kinds import get_api_version_and_kind
+from kube.client.mistakes import add_time_zone_hint
+from kube.sdk.crd.empty_defaults import resolve_empty_defaults
 from kube.sdk.crd.schema import build_schema
 
 T = TypeVar("T")
@@ -113,6 +115,7 @@ def _build_root_schema(cls: type) -> Schema:
     info = codec.inspect_class(cls)
     body = tuple(each for each in info.fields if each.encode_name not in ("apiVersion", "kind", "metadata"))
     schema = build_schema(replace(info, fields=body), cls.__name__)
+    resolve_empty_defaults(schema)
     common = {"apiVersion": {"type": "string"}, "kind": {"type": "string"}, "metadata": {"type": "object"}}
     schema["properties"] |= common
     # The server drops the status of a new object, so the status is never required and never defaulted.
@@ -210,5 +213,7 @@ def decode_like_server(data: Mapping[str, Any], cls: type[T]) -> T:
     tree, errors = to_json_tree(objects.default(decoded.object)), SchemaErrors()
     validate(tree, objects.schema, "", errors)
     if causes := [*errors.values(), *validate_list_uniqueness(tree, objects.schema)]:
-        raise codec.build_invalid_error(tree, causes)
+        invalid = codec.build_invalid_error(tree, causes)
+        add_time_zone_hint(invalid)
+        raise invalid
     return codec.decode_tree(cls, tree)

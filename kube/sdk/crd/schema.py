@@ -19,6 +19,7 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, MicroTime, Time
 from kube.client.classes.codec import RECORD_TYPES, get_default, is_empty, is_nullable, to_tree, unwrap
 from kube.client.classes.model import get_class_options
+from kube.sdk.crd.empty_defaults import EMPTY_DEFAULT
 
 _RULES: Final = "x-kubernetes-validations"
 _LIST_TYPE: Final = "x-kubernetes-list-type"
@@ -145,7 +146,7 @@ def _build_bounds(info: inspect.IntType | inspect.FloatType, path: str) -> Schem
 
 
 def _build_enum(members: Iterable[Any], path: str) -> Schema:
-    values = to_tree(list(members))
+    values = to_tree([each for each in members if each is not None])
     types = {type(each) for each in values}
     if types not in ({str}, {int}, {bool}):
         _refuse(path, "the values of an enum are all strings or all integers")
@@ -222,8 +223,7 @@ def _build_record(info: Any, path: str, parents: tuple[type, ...]) -> Schema:
 
 def _build_property(field: inspect.Field, text: str | None, path: str, parents: tuple[type, ...]) -> Schema:
     default = get_default(field)
-    # A field that defaults to None need not be nullable. The server drops the null, and the default restores it.
-    schema = (_build_non_null_schema if default is None else build_schema)(field.type, path, parents)
+    schema = build_schema(field.type, path, parents)
     if text:
         schema["description"] = text
     # The server checks the other defaults, but these are not a part of the schema.
@@ -238,6 +238,8 @@ def _build_property(field: inspect.Field, text: str | None, path: str, parents: 
         schema["default"] = to_tree(default)
         if schema["default"] != to_tree(get_default(field)):
             _refuse(path, "its default differs from call to call")
+    elif default is not None and is_empty(default) and "type" in schema:
+        schema[EMPTY_DEFAULT] = to_tree(default)
     return schema
 
 
