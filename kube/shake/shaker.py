@@ -349,7 +349,7 @@ class FaultTrialRunner:
             edit = RevertibleSampleEdit(self._samples.changes[fault.target])
             is_back = bool(found) and found[0].key.step == "revert"
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
-        elif fault.action == "hide":
+        elif fault.action in ("hide", "hold", "stale"):
             async with self._executor.open_trial(fault) as trial:
                 fault = replace(fault, is_brief=(await trial.run()).failure == "test-gives-up")
         async with self._executor.open_trial(fault, test, is_patient=fault.action == "baseline") as trial:

@@ -18,7 +18,7 @@ from kube.actors.runtime.errors import StopTimeoutError
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret, Taint
 from kube.apimachinery.errors import NotFoundError
-from kube.base.clock import LoopClock, SystemClock
+from kube.base.clock import LoopClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.cluster.config import default_node_config
@@ -58,6 +58,9 @@ from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
 LOG_LINES: Final = 8
+_VIRTUAL_START: Final = 1_893_456_000
+"""2030-01-01T00:00:00Z. Every run starts then, so that an object that is named after a time has one name."""
+_VIRTUAL_SETUP_START: Final = _VIRTUAL_START - 600
 _OBSERVATION_SECONDS: Final = 2.0
 _API_ENDPOINTS: Final = [ObjectRef(kind, "default", "kubernetes") for kind in ("Endpoints", "EndpointSlice")]
 """These hold an address of the machine, which is different in a network namespace."""
@@ -93,7 +96,7 @@ def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     if settings.uses_external_commands or settings.has_real_nodes:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
-        more["clock"] = LoopClock(SystemClock().now() + asyncio.get_running_loop().time())
+        more["clock"] = LoopClock(_VIRTUAL_START if "snapshot" in more else _VIRTUAL_SETUP_START)
     return Cluster(**{**defaults, **settings.cluster, **more})
 
 

@@ -21,6 +21,7 @@ BUSY_TICK_FRACTION: Final = 0.1
 """While the API server or a process is busy, the trial's clock runs at this fraction of its normal speed. If
 it stopped entirely, a run with a constantly busy operator would never end.
 """
+_MAX_BRIEF_PERIOD_SECONDS: Final = 10.0
 _MAX_PAUSE_SECONDS: Final = 3.0
 """How many seconds an injected fault may keep the operator down or withhold its watch events. For an operator
 that polls, the limit is extended by its polling period.
@@ -353,6 +354,11 @@ class TrialStateMachine:
             self._paused_since = self._silent_since
         was_down = injection.stage is FaultStage.DOWN
         pause, period = self._now - self._paused_since, 0.0 if was_down else self._period
+        # A test need not outwait an operator's long timer. If it gives up, the trial is repeated briefly.
+        if injection.is_brief:
+            period = min(period, _MAX_BRIEF_PERIOD_SECONDS)
+        elif period > _MAX_BRIEF_PERIOD_SECONDS:
+            self._has_hidden_long |= pause > _MAX_PAUSE_SECONDS + _MAX_BRIEF_PERIOD_SECONDS
         longest = _MAX_PAUSE_SECONDS + period
         if injection.hidden and not injection.is_brief:
             self._has_hidden_long |= pause > longest

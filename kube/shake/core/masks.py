@@ -49,13 +49,15 @@ ELECTION_PATTERNS: Final = tuple(
 """The fields that report an election among real pods, whose winner is random."""
 _UID_PATTERN: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TIMESTAMP_PATTERN: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
+_VIRTUAL_UNIX_TIME_PATTERN: Final = r"(?<![\w.-])189[3-5]\d{6}(?:\d{3}){0,3}(?:\.\d+)?(?!\w)"
+"""A Unix time in January 2030, when all virtual runs start. The baseline runs can't show that it varies."""
 _IP_ADDRESS_PATTERN: Final = (
     r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)"
     r"|(?<!\d)\d{1,3}(?:-\d{1,3}){3}(?=\.)"  # an IPv4 address with dashes, as in a pod's DNS name
     r"|(?<![\w:])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}"
 )
 _VOLATILE_VALUE_PATTERN: Final = re.compile(
-    f"(?P<uid>{_UID_PATTERN})|(?P<time>{_TIMESTAMP_PATTERN})|(?P<address>{_IP_ADDRESS_PATTERN})|(?<=kube-api-access-)(?P<random>\\w{{5}})"
+    f"(?P<uid>{_UID_PATTERN})|(?P<time>{_TIMESTAMP_PATTERN}|{_VIRTUAL_UNIX_TIME_PATTERN})|(?P<address>{_IP_ADDRESS_PATTERN})|(?<=kube-api-access-)(?P<random>\\w{{5}})"
 )
 _GENERATED_NAME_SUFFIX_PATTERN: Final = re.compile(r"[bcdfghjklmnpqrstvwxz2456789]{5}(?![a-z0-9])")
 SUFFIX_LENGTH: Final = 5
