@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from kube.apiserver.authorization.options import WebhookAuthorization
     from kube.apiserver.testbench.rules import Selection as FaultSelection
     from kube.apiserver.tuning import Tuning
+    from kube.apiserver.webhook.in_process import InProcessWebhooks
     from kube.apiserver.webhook.review import ReviewWebhook
     from kube.apiserver.webhook.target import Target as WebhookTarget
     from kube.base.cause import Cause, CauseFactory
@@ -124,6 +125,7 @@ else:
         "GapCause": "kube.simulation.scenario.result:Cause",
         "Gather": "kube.controllers.framework.interface",
         "HasMetadata": "kube.client.keys",
+        "InProcessWebhooks": "kube.apiserver.webhook.in_process",
         "IndexFunction": "kube.client.cache.store",
         "InformerHandler": "kube.actors.informer:Handler",
         "Keys": "kube.controllers.framework.interface",
@@ -226,6 +228,7 @@ __all__ = [
     "GapCause",
     "Gather",
     "HasMetadata",
+    "InProcessWebhooks",
     "IndexFunction",
     "InformerHandler",
     "Keys",

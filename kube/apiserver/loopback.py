@@ -18,6 +18,7 @@ from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBacken
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
+from kube.apiserver.webhook.in_process import Handlers
 from kube.client.interface import NO_OPTIONS, Request, WatchHandle
 
 ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHENTICATED))
@@ -65,10 +66,12 @@ class LoopbackBackend:
         self.port = 0
         """The port of the first API server instance. Restarted instances reuse it."""
         self.entrance: NetworkListener | None = None
+        self.webhook_handlers: Handlers = {}
 
     def attach_instance(self, instance: ApiServerInstance) -> None:
         self.instance = instance
         self.port = instance.port
+        instance.outgoing.webhook_handlers = self.webhook_handlers
 
     async def serve_on_additional_network(self, entrance: NetworkListener) -> None:
         """Makes the API server also listen in a separate network, such as that of the nodes. This stays in

@@ -13,6 +13,7 @@ from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.pki import MASTERS, AutoRenewingKeyPair, CertificateAuthority
 from kube.apiserver.registry.store import Store
+from kube.apiserver.webhook.in_process import Handlers
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
@@ -47,6 +48,7 @@ class OutboundClients:
     ) -> None:
         self.entrance: NetworkListener | None = None
         """Provides connections into the nodes' network. It is None unless the nodes run in a separate network."""
+        self.webhook_handlers: Handlers = {}
         self._stores = stores
         self._ca = ca
         self._find_kubelet = find_kubelet
@@ -63,7 +65,7 @@ class OutboundClients:
             self._rng,
             self.pod_ports,
         )
-        return client.WebhookClient(resolver, self._metrics)
+        return client.WebhookClient(resolver, self._metrics, lambda: self.webhook_handlers)
 
     @cached_property
     def pod_ports(self) -> KubeletPodPortResolver:

@@ -30,6 +30,7 @@ from kube.apiserver.pki import (
     CertificateAuthority,
     generate_token_signing_key,
 )
+from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -170,6 +171,7 @@ class ClusterApiServer:
             streams=lambda: self._create_pod_streams(find_kubelet),
             clock=system.clock,
             documents={**documents, "/version": version_document(self.features)},
+            webhooks=InProcessWebhooks(self.loopback.webhook_handlers),
         )
 
     def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":

@@ -20,6 +20,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
 from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
+from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -95,8 +96,9 @@ class Client(ObjectClient):
         streams: Callable[[], PodStreams] | None = None,
         clock: Clock | None = None,
         documents: Mapping[str, bytes] | None = None,
+        webhooks: InProcessWebhooks | None = None,
     ) -> None:
-        """``streams``, ``clock`` and ``documents`` are for in-process transports. ``streams`` returns the pod
+        """``streams``, ``clock``, ``documents`` and ``webhooks`` are for in-process transports. ``streams`` returns the pod
         streaming backend, ``clock`` is the cluster's clock, and ``documents`` maps paths such as /configz to
         response bodies.
         """
@@ -108,6 +110,7 @@ class Client(ObjectClient):
         )
         self._local_streams = streams
         self._documents = documents or {}
+        self._webhooks = webhooks
         self._is_closed = False
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes

@@ -19,6 +19,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import WRITES
+from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import USER
@@ -296,9 +297,17 @@ class FunctionProgram(RestartableProgram):
 
     async def _run_operator_function(self, connection: _KillableTransport) -> str:
         self._log.current.set(self._log)
+        loopback = self._loopback
+        # Webhooks outlast a kill, as with a second replica. Otherwise the test's own writes would fail.
+        webhooks = InProcessWebhooks(loopback.webhook_handlers, CopyingTransport(loopback.admin_transport()))
         try:
             await self._function(
-                Client(CopyingTransport(connection), resources=self._loopback.resources, clock=self._clock)
+                Client(
+                    CopyingTransport(connection),
+                    resources=loopback.resources,
+                    clock=self._clock,
+                    webhooks=webhooks,
+                )
             )
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise

@@ -5,7 +5,7 @@ are unaffected.
 """
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
@@ -20,6 +20,7 @@ from kube.apiserver.webhook.errors import (
     InvalidTLSConfigError,
     OutgoingRequestError,
 )
+from kube.apiserver.webhook.in_process import DOMAIN, Handlers
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.apiserver.webhook.target import (
     HTTPS_PORT,
@@ -59,7 +60,13 @@ class WebhookClient:
     ``addresses.py``).
     """
 
-    def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:
+    def __init__(
+        self,
+        services: ServiceResolver,
+        metrics: Metrics | None = None,
+        get_handlers: Callable[[], Handlers] = dict,
+    ) -> None:
+        self._get_handlers = get_handlers
         self._metrics = RestMetrics(metrics or Metrics())
         self.services = services
         self._contexts = TlsContextCache()
@@ -94,6 +101,11 @@ class WebhookClient:
 
         Raises OutgoingRequestError if no response arrives within `seconds` or the body exceeds `limit` bytes.
         """
+        host, _, route = target.url.removeprefix("https://").partition("/")
+        if host.endswith(DOMAIN):
+            with self._track_and_wrap_errors(target, method, path):
+                async with asyncio.timeout(seconds):
+                    return await self._call_in_process(host, f"/{route}", body)
         await self._import_transport()
         with self._track_and_wrap_errors(target, method, path):
             async with (
@@ -107,6 +119,18 @@ class WebhookClient:
                         raise OutgoingRequestError("the response is too large")
                     parts.append(part)
                 return WebhookResponse(response.status, response.headers, b"".join(parts))
+
+    async def _call_in_process(self, host: str, path: str, body: bytes) -> WebhookResponse:
+        replicas = self._get_handlers().get(host)
+        if not replicas:
+            raise OutgoingRequestError(
+                f"the Operator {host.removesuffix(DOMAIN)} is not running in the cluster's process: "
+                "start it, or remove this webhook"
+            )
+        status, response = await replicas[-1](path, body)
+        if status != 200:
+            raise OutgoingRequestError(response.decode())
+        return WebhookResponse(status, {}, response)
 
     async def open(
         self, target: Target, method: str, *, path: str = "", headers: Headers = (), body: bytes = b""
@@ -226,7 +250,9 @@ class WebhookClient:
             raise OutgoingRequestError(f"{subject}: {DEADLINE_EXCEEDED_MESSAGE}", timed_out=True) from None
         except InvalidTLSConfigError:
             raise
-        except self._library.FAILURES as error:
+        except OutgoingRequestError as error:
+            raise OutgoingRequestError(f"{subject}: {error}") from error
+        except getattr(self._library, "FAILURES", ()) as error:  # a call in process needs no library
             raise OutgoingRequestError(f"{subject}: {self._library.format_failure(error)}") from error
         finally:
             self._in_flight.remove(entry)
