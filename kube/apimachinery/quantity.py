@@ -61,17 +61,18 @@ _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
 class Quantity(str, metaclass=TypingOnlyStrMetaclass):
     """A quantity in canonical form: `Quantity("0.5") == "500m"`. Equal strings are shared through a cache.
 
-    Raises QuantityError for an invalid value.
+    It is a string, so compare and add the results of `kube.parse_quantity` instead. Raises QuantityError for an
+    invalid value.
     """
 
     __slots__ = ()
 
-    def __new__(cls, value: str | float) -> Self:
+    def __new__(cls, value: str | float | Decimal) -> Self:
         if type(value) is str:
             return cast("Self", canonicalize_quantity(value))
-        if isinstance(value, bool) or not isinstance(value, int | float | str):
+        if isinstance(value, bool) or not isinstance(value, int | float | str | Decimal):
             raise QuantityError(_BAD_FORMAT_MESSAGE)
-        text = format(Decimal(repr(value)), "f") if isinstance(value, float) else str(value)
+        text = format(Decimal(str(value)), "f") if isinstance(value, float | Decimal) else str(value)
         return cast("Self", canonicalize_quantity(text))
 
 

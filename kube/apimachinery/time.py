@@ -66,7 +66,11 @@ class Time(str, metaclass=TypingOnlyStrMetaclass):
 
     __slots__ = ()
 
-    def __new__(cls, value: str) -> Self:
+    def __new__(cls, value: str | datetime) -> Self:
+        if isinstance(value, datetime):
+            if value.utcoffset() is None:
+                raise TimeError("a time needs a time zone, as in client.now() or datetime.now(UTC)")
+            value = value.astimezone(UTC).isoformat()
         return cast("Self", canonical_time(value))
 
 
@@ -84,7 +88,9 @@ class Duration(str, metaclass=TypingOnlyStrMetaclass):
 
     __slots__ = ()
 
-    def __new__(cls, value: str) -> Self:
+    def __new__(cls, value: str | timedelta) -> Self:
+        if isinstance(value, timedelta):
+            value = f"{value // timedelta(microseconds=1)}us"
         return cast("Self", canonical_duration(value))
 
 
