@@ -75,14 +75,16 @@ class LeaderElectedRunner(Actor[None]):
         make: Callable[[Transport], Actor[Any]],
         transport: Transport,
         candidacy: LeaderElectionSettings,
+        on_standby: Callable[[str], None] = lambda _: None,
     ) -> None:
         """``make`` creates the component from a transport. That transport rejects writes as soon as
-        leadership may have been lost.
+        leadership may have been lost. ``on_standby`` gets the identity of each other leader.
         """
         self._component = component
         self._make = make
         self._transport = transport
         self._candidacy = candidacy
+        self._on_standby = on_standby
         self._finished = False
         self._has_yielded = False
 
@@ -137,6 +139,7 @@ class LeaderElectedRunner(Actor[None]):
 
     def _on_new_leader(self, leader: str) -> None:
         if leader and leader != self._candidacy.identity:
+            self._on_standby(leader)
             self._mark_started()
 
     def _mark_started(self) -> None:

@@ -1,43 +1,43 @@
-"""Turns an async reconcile function into a controller that runs in its own ``ControllerManager``."""
+"""The public ``Controller``, and the ``Operator`` that runs controllers and webhooks."""
 
 import asyncio
 import inspect
+import os
+import re
 import signal
 import sys
-from collections.abc import AsyncIterator, Mapping, Sequence
+import tempfile
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
-from functools import partial
-from typing import Any, Generic
+from pathlib import Path
+from typing import Any, Final, Generic
 
-from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import (
-    FLUSH_TIMEOUT_SECONDS,
-    LeaderElectedRunner,
-    LeaderElectionSettings,
-    new_leader_election_identity,
-)
-from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.arguments import check_argument_types, explain_unknown_arguments, identity_converter
+from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.server import ListenError
 from kube.base.callbacks import require_non_async_function
-from kube.base.chance import SeededRandom
-from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
-from kube.base.logging import USER, get_logger
-from kube.base.process.metrics import add_process_metrics
+from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.client.errors import KubeconfigError
-from kube.client.event_broadcaster import EventBroadcaster
-from kube.client.interface import Transport
+from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.client.kinds import Kind, T
-from kube.client.leaderelection.elector import LeaderGatedTransport
-from kube.client.typed import Selector, TypedClient, build_request_options
+from kube.client.typed import Selector, build_request_options
 from kube.sdk.client import Client
-from kube.sdk.probes import serve_probes
-from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
-from kube.sdk.reported import ErrorLoggingTransport
+from kube.sdk.controller_group import ControllerGroup
+from kube.sdk.reconciler import ControllerPlan, FunctionReconciler, Reconcile, WatchPredicate
 from kube.sdk.resolution import get_user_class
+from kube.sdk.triggers import Related
+from kube.sdk.webhooks.configuration import Route, assign_paths
+from kube.sdk.webhooks.embedded import serve_in_process
+from kube.sdk.webhooks.reviews import Reviewer
+from kube.sdk.webhooks.webhook import Conversion, Webhook, list_functions
+
+_WEBHOOK_ADDRESS: Final = ("", 9443)
+_CERT_DIR: Final = "k8s-webhook-server/serving-certs"
+"""controller-runtime's directory below that for temporary files, so that kubebuilder's manifests fit."""
 
 
 @check_argument_types(client=identity_converter)
@@ -45,6 +45,9 @@ class Controller(Generic[T]):
     """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
     object that it owns changes, and with backoff after an exception. The function may return the delay until
     its next call.
+
+    ``references`` maps other kinds to functions that return the names that an object refers to. A change to
+    such an object reconciles those that refer to it.
 
     ``watches`` maps other kinds to predicates. When an object of such a kind changes, the controller
     reconciles each ``obj`` for which ``predicate(obj, changed)`` is true.
@@ -54,6 +57,9 @@ class Controller(Generic[T]):
 
     ``namespaces`` limits all watches of namespaced kinds, so that a Role in each of them is enough.
     ``label_selector`` limits the objects that are reconciled.
+
+    ``filter(old, new)`` returns whether an update of the object itself needs a call. ``timeout`` cancels a
+    call that takes longer.
 
     ``name`` is used in logs, Events and metrics, and by ``apply``.
     """
@@ -65,22 +71,31 @@ class Controller(Generic[T]):
         reconcile: Reconcile[T],
         *,
         owns: Sequence[Kind[Any]] = (),
+        references: Mapping[Kind[Any], Callable[[T], str | Iterable[str | None] | None]] = EMPTY_MAP,
         watches: Mapping[Kind[Any], WatchPredicate[T]] = EMPTY_MAP,
         finalizers: Mapping[str, Reconcile[T]] = EMPTY_MAP,
+        filter: Callable[[T, T], bool] | None = None,  # noqa: A002  # controller-runtime's WithEventFilter
         workers: int = 1,
+        timeout: Span | None = None,
         name: str = "",
         namespaces: Sequence[str] = (),
         label_selector: Selector = "",
     ) -> None:
-        if isinstance(owns, str | type) or not (hasattr(watches, "items") and hasattr(finalizers, "items")):
+        if isinstance(owns, str | type) or not all(
+            hasattr(each, "items") for each in (references, watches, finalizers)
+        ):
             raise TypeError(
-                "owns is a list, and watches and finalizers are dicts of functions, as in "
+                "owns is a list, and references, watches and finalizers are dicts of functions, as in "
                 'owns=["pods"], watches={"secrets": uses_secret}, finalizers={"example.com/backup": back_up}'
             )
         for function in (reconcile, *finalizers.values()):
             _require_async(function)
         for concerns in watches.values():
-            require_non_async_function("a function of watches", concerns)
+            _require_plain_function("a function of watches", concerns, "obj", "changed")
+        for list_names in references.values():
+            _require_plain_function("a function of references", list_names, "obj")
+        if filter is not None:
+            _require_plain_function("filter", filter, "old", "new")
         if workers < 1:
             raise ValueError(f"workers is 1 or more, not {workers}")
         if isinstance(namespaces, str) or not all(namespaces):
@@ -95,37 +110,151 @@ class Controller(Generic[T]):
         self._finalizers = finalizers
         self._workers = workers
         self._name = name
+        self._references = references
+        self._filter = filter
+        self._timeout = None if timeout is None else parse_positive_duration(timeout, "the timeout")
+        self._active: dict[FunctionReconciler, None] = {}
 
     def running(
         self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None
     ) -> AbstractAsyncContextManager[str]:
-        """Runs the controller for the duration of an ``async with`` block. Raises LookupError if the server
-        does not serve one of the kinds.
+        """Runs only this controller. See ``Operator.running``."""
+        return Operator([self]).running(client, lease=lease, listen=listen)
 
-        If ``lease`` names a Lease in the client's namespace, the controller runs only while this process
-        holds that Lease.
+    async def run(self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
+        """Runs only this controller. See ``Operator.run``."""
+        await Operator([self]).run(client, lease=lease, listen=listen)
 
-        With ``listen``, a host and a port, the controller serves ``/healthz``, ``/readyz`` and ``/metrics`` over
+    def main(self, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
+        """Runs only this controller. See ``Operator.main``."""
+        Operator([self]).main(lease=lease, listen=listen)
+
+    def enqueue(self, obj: HasMetadata | str) -> bool:
+        """Reconciles an object because something outside of the cluster has changed. Takes the object,
+        ``"NAMESPACE/NAME"`` or a name, and may be called from any thread.
+
+        Returns False if the controller is not running in this process, or waits for its Lease.
+        """
+        key: object = meta_namespace_key(obj) if hasattr(obj, "metadata") else obj
+        if not isinstance(key, str) or not re.fullmatch("([^/]+/)?[^/]+", key):
+            raise TypeError(f'pass an object, "NAMESPACE/NAME" or a name, not {obj!r}')
+        namespace, _, name = key.rpartition("/")
+        active = tuple(self._active)
+        for reconciler in active:
+            reconciler.enqueue(namespace, name)
+        return bool(active)
+
+    async def _resolve(self, client: Client) -> ControllerPlan:
+        async def resolve(functions: Mapping[Kind[Any], Callable[..., Any]]) -> list[Related]:
+            return [
+                Related(await client.discover(kind), get_user_class(kind), function)
+                for kind, function in functions.items()
+            ]
+
+        resource = await client.discover(self._kind)
+        return ControllerPlan(
+            name=self._name or f"{resource.plural}-controller",
+            resource=resource,
+            cls=get_user_class(self._kind),
+            reconcile=self._reconcile,
+            owns=[await client.discover(kind) for kind in self._owns],
+            references=await resolve(self._references),
+            watches=await resolve(self._watches),
+            finalizers=self._finalizers,
+            filter=self._filter,
+            workers=self._workers,
+            timeout=self._timeout,
+            namespaces=self._namespaces,
+            label_selector=self._label_selector,
+            active=self._active,
+        )
+
+
+@check_argument_types(client=identity_converter)
+class Operator:
+    """Runs controllers with one Lease, one port for probes and metrics, and shared informers. Every replica
+    serves the webhooks, whether it holds the Lease or not.
+
+    ``name`` names the webhook configurations. The default is the plural of the first webhook's kind.
+    """
+
+    @explain_unknown_arguments
+    def __init__(
+        self,
+        controllers: Sequence[Controller[Any]] = (),
+        *,
+        webhooks: Sequence[Webhook[Any]] = (),
+        name: str = "",
+    ) -> None:
+        is_valid = _is_list_of(controllers, Controller) and _is_list_of(webhooks, Webhook)
+        if not is_valid or not (controllers or webhooks):
+            raise TypeError(
+                "pass one or both lists, as in Operator([Controller(...)], webhooks=[Webhook(...)])"
+            )
+        if name and not re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", name):
+            raise ValueError(
+                f"the name of an operator has lower-case letters, digits and dashes, unlike {name!r}"
+            )
+        self._controllers = tuple(controllers)
+        self._hooks = list_functions(webhooks)
+        self._name = name
+
+    def running(
+        self,
+        client: Client,
+        *,
+        lease: str = "",
+        listen: tuple[str, int] | None = None,
+        webhook_listen: tuple[str, int] | None = None,
+        cert_dir: str | os.PathLike[str] | None = None,
+    ) -> AbstractAsyncContextManager[str]:
+        """Runs the operator for the duration of an ``async with`` block. Raises LookupError if the server does
+        not serve one of the kinds.
+
+        If ``lease`` names a Lease in the client's namespace, the controllers run only while this process holds
+        that Lease.
+
+        With ``listen``, a host and a port, the operator serves ``/healthz``, ``/readyz`` and ``/metrics`` over
         HTTP, and the block gets that URL. An empty host means all IPv4 addresses, and port 0 a free port.
+
+        An embedded cluster calls the webhooks in process. For any other client, or with ``webhook_listen`` or
+        ``cert_dir``, they are served over TLS: by default on port 9443, with ``tls.crt`` and ``tls.key`` from
+        ``/tmp/k8s-webhook-server/serving-certs``.
         """
         _require_async_client(client)  # now, because a plain `with` would fail before the block is entered
 
         @asynccontextmanager
         async def run_during_block() -> AsyncIterator[str]:
-            async with AsyncExitStack() as parts:
-                yield (await self._start(parts, client, lease, listen))[1]
+            async with self._start(client, lease, listen, webhook_listen, cert_dir) as group:
+                yield group.url
+            if group.system.failure is not None:
+                raise group.system.failure
 
         return run_during_block()
 
-    async def run(self, client: Client, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
-        """Runs the controller until the task is cancelled. See ``running`` for the arguments."""
+    async def run(
+        self,
+        client: Client,
+        *,
+        lease: str = "",
+        listen: tuple[str, int] | None = None,
+        webhook_listen: tuple[str, int] | None = None,
+        cert_dir: str | os.PathLike[str] | None = None,
+    ) -> None:
+        """Runs the operator until the task is cancelled. See ``running`` for the arguments."""
         _require_async_client(client)
-        async with AsyncExitStack() as parts:
-            system, _ = await self._start(parts, client, lease, listen)
-            await system.wait()
+        async with self._start(client, lease, listen, webhook_listen, cert_dir) as group:
+            await group.system.wait()
 
-    def main(self, *, lease: str = "", listen: tuple[str, int] | None = None) -> None:
-        """Runs the controller as the main program until SIGTERM or Ctrl-C, using the kubeconfig or the pod's
+    def main(
+        self,
+        *,
+        lease: str = "",
+        listen: tuple[str, int] | None = None,
+        webhook_listen: tuple[str, int] | None = None,
+        cert_dir: str | os.PathLike[str] | None = None,
+    ) -> None:
+        """Runs the operator as the main program until SIGTERM or Ctrl-C, using the kubeconfig or the pod's
         service account.
         """
 
@@ -135,113 +264,74 @@ class Controller(Generic[T]):
             with suppress(NotImplementedError):  # Windows has no add_signal_handler
                 asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
             async with Client.from_kubeconfig() as client:
-                await self.run(client, lease=lease, listen=listen)
+                await self.run(
+                    client, lease=lease, listen=listen, webhook_listen=webhook_listen, cert_dir=cert_dir
+                )
 
         try:
             with suppress(asyncio.CancelledError, KeyboardInterrupt):
                 asyncio.run(run_until_stopped())
-        except (ApiError, KubeconfigError, ListenError, LookupError) as error:
+        except (ApiError, ConfigurationError, KubeconfigError, ListenError, LookupError, ValueError) as error:
             sys.exit(f"the controller can't start: {error}")
 
+    @asynccontextmanager
     async def _start(
-        self, parts: AsyncExitStack, client: Client, lease: str, listen: tuple[str, int] | None
-    ) -> tuple[ActorSystem, str]:
-        """Returns the actor system and the URL of the probes. ``parts`` stops everything."""
-        resource = await client.discover(self._kind)
-        name = self._name or f"{resource.plural}-controller"
-        new_reconciler = partial(
-            FunctionReconciler,
-            resource=resource,
-            cls=get_user_class(self._kind),
-            reconcile=self._reconcile,
-            owns=[await client.discover(kind) for kind in self._owns],
-            watches=[
-                (await client.discover(kind), get_user_class(kind), concerns)
-                for kind, concerns in self._watches.items()
-            ],
-            finalizers=self._finalizers,
-            name=name,
-            workers=self._workers,
-            namespaces=self._namespaces,
-            label_selector=self._label_selector,
-        )
-        reported = ErrorLoggingTransport(client.transport, get_logger(USER).bind(controller=name))
-        system = _create_actor_system(client)
-        events = EventBroadcaster(TypedClient(reported), client.clock, system.rng.fork("events"))
-        parts.push_async_callback(_flush_and_close, events)
-        await parts.enter_async_context(system)
-        health, url = _Health(system), ""
-        if listen is not None:
-            add_process_metrics(system.metrics)
-            checks = {"/healthz": health.check_liveness, "/readyz": health.check_readiness}
-            render = partial(system.metrics.render, controller=name)
-            url = await parts.enter_async_context(serve_probes(listen, checks, render))
+        self,
+        client: Client,
+        lease: str,
+        listen: tuple[str, int] | None,
+        webhook_listen: tuple[str, int] | None,
+        cert_dir: str | os.PathLike[str] | None,
+    ) -> AsyncIterator[ControllerGroup]:
+        if not self._hooks and (webhook_listen or cert_dir):
+            raise ValueError("webhook_listen and cert_dir need an Operator with webhooks")
+        parts = AsyncExitStack()
+        try:
+            plans = [await each._resolve(client) for each in self._controllers]  # noqa: SLF001  # this module's class
+            # The webhooks start first and stop last, because the controllers' requests pass through them.
+            if self._hooks:
+                await parts.enter_async_context(await self._serve_webhooks(client, webhook_listen, cert_dir))
+            group = ControllerGroup(plans, client)
+            await group.start(parts, lease, listen)
+            yield group
+        finally:
+            await finish_despite_cancellation(parts.aclose(), name="operator")
 
-        def create_manager(transport: Transport) -> ControllerManager:
-            # Give the reconcile function a client that does not log request errors, because the function
-            # handles them itself.
-            inner = (
-                transport.wrap_transport(client.transport)
-                if isinstance(transport, LeaderGatedTransport)
-                else client.transport
-            )
-            own = client._copy_for_controller(name, inner, events.recorder(name))  # noqa: SLF001  # internal API
-            initializers = {"function": partial(new_reconciler, client=own)}
-            health.manager = ControllerManager(
-                transport, initializers, resources=client.resources, watch_crds=False
-            )
-            return health.manager
+    async def _serve_webhooks(
+        self, client: Client, address: tuple[str, int] | None, cert_dir: str | os.PathLike[str] | None
+    ) -> AbstractAsyncContextManager[None]:
+        found = []
+        for kind, hook in self._hooks:
+            found.append(Route(kind, (await client.discover(kind)).gvr, hook))
+            for version in hook.classes if isinstance(hook, Conversion) else ():
+                await client.discover(version)
+        routes = assign_paths(found)
+        embedded = client._webhooks  # noqa: SLF001  # internal API
+        if embedded is not None and address is None and cert_dir is None:
+            return serve_in_process(self._get_name(found), routes, client, embedded)
+        from kube.sdk.webhooks.tls_server import serve_over_tls  # noqa: PLC0415  # lazy import: aiohttp is slow to import
 
-        if lease:
-            candidacy = LeaderElectionSettings(
-                identity=new_leader_election_identity(SeededRandom.system()),
-                lease=lease,
-                namespace=client.namespace,
-            )
-            await system.start(
-                lambda: LeaderElectedRunner("manager", create_manager, reported, candidacy), name="election"
-            )
-        else:
-            await system.start(lambda: create_manager(reported), name="manager")
-        health.has_started = True
-        return system, url
+        return serve_over_tls(Reviewer(routes, client), address or _WEBHOOK_ADDRESS, _find_cert_dir(cert_dir))
+
+    def _get_name(self, routes: Sequence[Route]) -> str:
+        return self._name or routes[0].gvr[2]
 
 
-class _Health:
-    """The state that the probes report. Each check returns a problem, or ""."""
-
-    def __init__(self, system: ActorSystem) -> None:
-        self._system = system
-        self.has_started = False
-        self.manager: ControllerManager | None = None
-        """None while another process leads."""
-
-    def check_liveness(self) -> str:
-        return "" if self._system.failure is None else "the controller has stopped after repeated failures"
-
-    def check_readiness(self) -> str:
-        if not self.has_started:
-            return "the controller is starting, or can't read its Lease"
-        if self.manager is not None and not self.manager.has_synced:
-            return "the controller has not listed all of its kinds yet"
-        return self.check_liveness()
+def _find_cert_dir(given: str | os.PathLike[str] | None) -> Path:
+    return Path(given).expanduser() if given else Path(tempfile.gettempdir(), _CERT_DIR)
 
 
-async def _flush_and_close(events: EventBroadcaster) -> None:
+def _is_list_of(given: object, cls: type) -> bool:
+    return isinstance(given, Sequence) and all(isinstance(each, cls) for each in given)
+
+
+def _require_plain_function(what: str, function: Any, *parameters: str) -> None:
+    require_non_async_function(what, function)
     try:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(FLUSH_TIMEOUT_SECONDS):
-                await events.flush()
-    finally:
-        await events.aclose()
-
-
-def _create_actor_system(client: Client) -> ActorSystem:
-    """Creates an actor system for deterministic simulated runs."""
-    # A new system replaces the event loop's stopwatch, so pass the current one.
-    return ActorSystem(
-        clock=client.clock, rng=SeededRandom(0), stopwatch=get_checkpoint_scheduler().stopwatch
-    )
+        with suppress(ValueError):  # some built-in functions have no signature
+            inspect.signature(function).bind(*parameters)
+    except TypeError:
+        raise TypeError(f"{what} has to take ({', '.join(parameters)}), unlike {function!r}") from None
 
 
 def _require_async(function: Any) -> None:

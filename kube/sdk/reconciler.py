@@ -1,22 +1,34 @@
 """Adapts a user's reconcile function to a controller that a ``ControllerManager`` can run."""
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import timedelta
 from functools import partial
-from typing import Any, Final
+from math import inf
+from typing import Any, Final, cast
 
+from kube.actors.controller import MAX_DELAY_SECONDS
+from kube.actors.informer import InformerFactory
 from kube.api.resources import Resource
 from kube.apimachinery.durations import Span, parse_positive_duration
+from kube.apimachinery.errors import NotFoundError
 from kube.apimachinery.labels import parse_label_selector
+from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
+from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
-from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
+from kube.sdk.cached_reads import Cache, CacheTransport
 from kube.sdk.client import Client
 from kube.sdk.reconcile_metrics import ReconcileMetrics
+from kube.sdk.status.history import CallHistory
+from kube.sdk.status.writer import StatusWriter
+from kube.sdk.triggers import Related, Triggers
 
 Reconcile = Callable[[T, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
@@ -26,159 +38,221 @@ managed object should be reconciled.
 """
 
 _LOG: Final = get_logger(USER)
+_STUCK_SECONDS: Final = 300.0
+"""A call without a timeout gives up its worker after this time."""
+_OVERDUE_DELAY_SECONDS: Final = 0.1
+"""The delay for a deadline that has passed. A function that always returns one must not occupy the event loop."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ControllerPlan:
+    """The arguments of a ``Controller``, with its kinds resolved."""
+
+    name: str
+    resource: Resource
+    cls: type[Any] | None
+    reconcile: Reconcile[Any]
+    owns: Sequence[Resource]
+    references: Sequence[Related]
+    watches: Sequence[Related]
+    finalizers: Mapping[str, Reconcile[Any]]
+    filter: Callable[[Any, Any], bool] | None
+    workers: int
+    timeout: float | None
+    namespaces: Sequence[str]
+    label_selector: str
+    active: dict["FunctionReconciler", None]
+    """The controller's running reconcilers, for ``Controller.enqueue``."""
+
+
+@dataclass
+class _Call:
+    history: CallHistory
+    task: asyncio.Task[Result] = field(init=False)
+    obj: Any = None
+    has_timed_out: bool = False
+    changes: set[str] = field(default_factory=set)
+    """The resourceVersions of the changes during the call. "" stands for any other reason to reconcile again."""
 
 
 class FunctionReconciler:
     """Runs the user's reconcile functions. Each call gets an object read directly from the server rather than
     from the informer cache. The object is therefore never stale, and the function may modify it.
+
+    Each call is a task of ``tasks``, whose owner stops them.
     """
 
     def __init__(
-        self,
-        environment: Environment,
-        client: Client,
-        resource: Resource,
-        reconcile: Reconcile[Any],
-        *,
-        cls: type[Any] | None,
-        owns: Sequence[Resource],
-        watches: Sequence[tuple[Resource, type[Any] | None, WatchPredicate[Any]]],
-        finalizers: Mapping[str, Reconcile[Any]],
-        name: str,
-        workers: int,
-        namespaces: Sequence[str],
-        label_selector: str,
+        self, plan: ControllerPlan, client: Client, tasks: HostTaskOwner, environment: Environment
     ) -> None:
-        self.name = self.queue_name = name
-        self.workers = workers
-        self._namespaces = namespaces
-        self._label_selector = label_selector
-        self._selector = parse_label_selector(label_selector)
-        self._metrics = ReconcileMetrics(environment.metrics, workers, environment.monotonic)
-        self._objects: dict[str, Any] = {}
-        """The selected objects of all namespaces, as their informers have them."""
+        self.name = self.queue_name = plan.name
+        self.workers = plan.workers
+        self.plan = plan
         self._client = client
-        self._resource = resource
-        self._cls = cls
-        """The user's class for the kind, or None."""
-        self._converted: dict[str, tuple[Any, Any]] = {}
-        """Each cached object with its instance of the class, so that a change converts only what is new."""
-        self._reconcile = reconcile
-        self._owns = owns
-        self._watches = watches
-        self._finalizers = finalizers
+        self._tasks = tasks
+        self._enqueue_after = environment.enqueue_after
+        self._loop = asyncio.get_running_loop()
+        self._selector = parse_label_selector(plan.label_selector)
+        self._metrics = ReconcileMetrics(environment.metrics, plan.name, plan.workers, environment.monotonic)
+        self._triggers = Triggers(plan.name, plan.resource, plan.cls, plan.references, plan.filter)
+        self._calls: dict[str, _Call] = {}
+        self._ignored_versions: dict[str, set[str]] = {}
         self._has_started = False
+        caches = self._create_caches(cast("InformerFactory", environment.listers))
+        self._transport = CacheTransport(client.transport, caches, reads_caches=False)
+        self._cached_transport = CacheTransport(client.transport, caches, reads_caches=True)
+
+    def _create_caches(self, informers: InformerFactory) -> dict[Any, dict[str, Cache]]:
+        caches: dict[Any, dict[str, Cache]] = {}
+        for watch in self.watches():
+            by_namespace = caches.setdefault(watch.kind, {})
+            if not watch.label_selector:  # such an informer can't tell that an object does not exist
+                by_namespace[watch.namespace] = Cache(informers.informer(watch.kind, watch.namespace).lister)
+        return caches
 
     def watches(self) -> Sequence[Watch[Any]]:
+        plan = self.plan
+
         def watch(resource: Resource, keys: Keys[Any], label_selector: str = "") -> Iterator[Watch[Any]]:
-            for namespace in self._namespaces if resource.namespaced and self._namespaces else ("",):
+            for namespace in plan.namespaces if resource.namespaced and plan.namespaces else ("",):
                 yield Watch(resource.gvr, keys, namespace=namespace, label_selector=label_selector)
 
-        found = list(watch(self._resource, self._record_change, self._label_selector))
-        for each in self._owns:
-            found += watch(each, self._owner_keys)
-        for each, cls, concerns in self._watches:
-            found += watch(each, partial(self._find_affected_keys, cls, concerns))
+        found = list(watch(plan.resource, self._record_change, plan.label_selector))
+        for resource in plan.owns:
+            found += watch(resource, self._triggers.find_owners)
+        for number, each in enumerate(plan.references):
+            found += watch(each.resource, partial(self._triggers.find_referrers, number))
+        for each in plan.watches:
+            found += watch(each.resource, partial(self._find_concerned, each))
         return found
 
-    def _record_change(self, old: Any, new: Any) -> tuple[str]:
+    def _record_change(self, old: Any, new: Any) -> Sequence[str]:
         key = meta_namespace_key(old if new is None else new)
-        if new is None:
-            self._objects.pop(key, None)
-        else:
-            self._objects[key] = new
+        version = "" if new is None else new.metadata.resource_version
+        if not self._triggers.record_change(key, old, new) or version in self._ignored_versions.get(key, ()):
+            return ()
+        if key in self._calls:
+            self._calls[key].changes.add(version)
+            return ()
         return (key,)
 
-    def _owner_keys(self, old: Any, new: Any) -> Iterator[str]:
-        resource = self._resource
-        for meta in (each.metadata for each in (old, new) if each is not None):
-            for owner in meta.owner_references:
-                if (owner.api_version.rpartition("/")[0], owner.kind) != (resource.group, resource.kind):
-                    continue
-                if not resource.namespaced:
-                    yield owner.name
-                elif meta.namespace:
-                    yield f"{meta.namespace}/{owner.name}"
-
-    def _find_affected_keys(
-        self, cls: type | None, concerns: WatchPredicate[Any], old: Any, new: Any
-    ) -> list[str]:
+    def _find_concerned(self, watch: Related, old: Any, new: Any) -> Sequence[str]:
         # Ignore events from the initial lists, because every object is queued at startup anyway.
-        if not self._has_started:
-            return []
-        states = [each for each in (old, new) if each is not None]
-        try:
-            states = states if cls is None else [codec.decode(cls, each) for each in states]
-            found = [obj for obj in self._list_cached() if any(concerns(obj, each) for each in states)]
-        except ClassMismatchError as error:
-            report_mismatch(error)
-            found = list(self._objects.values())
-        except Exception:  # noqa: BLE001  # a failure on one object must not make other objects miss the change
-            _LOG.exception("a watch predicate failed, so all objects are reconciled", controller=self.name)
-            found = list(self._objects.values())
-        return [meta_namespace_key(obj) for obj in found]
+        return self._triggers.find_concerned(watch, old, new) if self._has_started else ()
 
-    def _list_cached(self) -> Iterable[Any]:
-        """Returns the cached objects in the user's class, without those that don't fit it."""
-        if self._cls is None:
-            return self._objects.values()
-        earlier, self._converted = self._converted, {}
-        for key, obj in self._objects.items():
-            known = earlier.get(key)
-            with suppress(ClassMismatchError):  # the object's own reconcile reports it
-                self._converted[key] = (
-                    known if known and known[0] is obj else (obj, codec.decode(self._cls, obj))
-                )
-        return [converted for _, converted in self._converted.values()]
+    def enqueue(self, namespace: str, name: str) -> None:
+        """Queues an object from any thread. Raises ValueError."""
+        plan = self.plan
+        if plan.resource.namespaced:
+            namespace = namespace or self._client.namespace
+            if plan.namespaces and namespace not in plan.namespaces:
+                raise ValueError(f"{plan.name} watches only {', '.join(plan.namespaces)}, not {namespace}")
+        elif namespace:
+            raise ValueError(f"a {plan.resource.kind} has no namespace: pass only its name")
+        self._loop.call_soon_threadsafe(self._enqueue_after, f"{namespace}/{name}".lstrip("/"), 0)
 
     async def reconcile(self, key: str) -> Result:
         self._has_started = True
-        return await self._metrics.measure(self._reconcile_object(key))
+        if self._tasks.closed:
+            return Result()
+        call = self._calls.get(key)
+        if call is None:
+            call = self._start_call(key)
+            await self._wait_for_call(key, call)
+        elif not call.task.done():
+            call.changes.add("")
+        if not call.task.done() or self._tasks.closed:
+            return Result(deferred=True)
+        return self._finish_call(key, call)
 
-    async def _reconcile_object(self, key: str) -> Result:
+    def _start_call(self, key: str) -> _Call:
+        self._ignored_versions.pop(key, None)
+        call = self._calls[key] = _Call(CallHistory(self._transport))
+        measured = self._metrics.measure(partial(self._reconcile_object, key, call))
+        call.task = self._tasks.start(measured, name=f"{self.name} {key}")
+        return call
+
+    async def _wait_for_call(self, key: str, call: _Call) -> None:
+        timeout = self.plan.timeout
+        if await wait_for_task(call.task, timeout or _STUCK_SECONDS):
+            return
+        if timeout:
+            call.has_timed_out = True
+            await stop_host_tasks([call.task])
+            if call.task.done():
+                self._requeue_for_changes(key, call, is_retried=True)
+                raise TimeoutError(f"the function did not return within its timeout of {timeout:g}s")
+        _LOG.warning(
+            "a call has not returned, so other objects are reconciled beside it; timeout= cancels such calls",
+            controller=self.name,
+            key=key,
+            seconds=timeout or _STUCK_SECONDS,
+        )
+        call.task.add_done_callback(lambda _: self._enqueue_after(key, 0))
+
+    def _finish_call(self, key: str, call: _Call) -> Result:
+        is_retried = True
+        try:
+            if call.task.cancelled():
+                raise RuntimeError("the function has cancelled its own task")
+            result = call.task.result()
+            is_retried = result.requeue_after is not None and bool(call.obj.metadata.deletion_timestamp)
+            return result
+        finally:
+            self._requeue_for_changes(key, call, is_retried=is_retried)
+
+    def _requeue_for_changes(self, key: str, call: _Call, *, is_retried: bool) -> None:
+        """Ends a call. If it failed or is an unfinished finalizer, its own status writes don't shorten its delay."""
+        del self._calls[key]
+        if is_retried and call.obj is not None:
+            writes = call.history.list_writes_after(call.obj)
+            own = {
+                each.result.metadata.resource_version
+                for each in writes
+                if each.request.subresource == "status"
+            }
+            self._ignored_versions[key] = own
+            call.changes -= own
+        if call.changes:
+            self._enqueue_after(key, 0)
+
+    async def _reconcile_object(self, key: str, call: _Call) -> Result:
+        plan = self.plan
+        client = self._client._copy_for_call(call.history, self._cached_transport)  # noqa: SLF001  # internal API
         namespace, _, name = key.rpartition("/")
         try:
-            kind = self._cls or self._resource
-            obj: Any = await self._client.get(kind, name, namespace=namespace, missing_ok=True)
+            obj: Any = await client.get(plan.cls or plan.resource, name, namespace=namespace, missing_ok=True)
         except ClassMismatchError as error:  # no retry, because only a change of the object can help
             report_mismatch(error)
             return Result()
         # An owned object can name an owner that the selector excludes.
         if obj is None or not self._selector.matches(obj.metadata.labels):
             return Result()
-        if obj.metadata.deletion_timestamp is not None:
-            return await self._run_finalizer(obj)
-        if missing := [each for each in self._finalizers if each not in obj.metadata.finalizers]:
-            obj = await self._set_finalizers(obj, [*obj.metadata.finalizers, *missing])
-        return await self._call_user_function(self._reconcile, obj)
-
-    async def _run_finalizer(self, obj: Any) -> Result:
-        """Runs one finalizer function and removes that finalizer from the object. The update requeues the
-        object, so the next reconcile runs the next finalizer.
-        """
-        for name, clean_up in self._finalizers.items():
-            if name in obj.metadata.finalizers:
-                result = await self._call_user_function(clean_up, obj)
-                if result.requeue_after is None:
-                    await self._set_finalizers(
-                        obj, [each for each in obj.metadata.finalizers if each != name]
-                    )
+        writer = StatusWriter(client, call.history, plan.resource, obj)
+        if plan.finalizers.keys() - obj.metadata.finalizers:
+            obj = await writer.change_finalizers(add=list(plan.finalizers))
+        call.obj = obj
+        if obj.metadata.deletion_timestamp is None:
+            return await _call_function(plan.reconcile, obj, client)
+        # Removing a finalizer requeues the object, so the next call runs the next one.
+        for finalizer, clean_up in plan.finalizers.items():
+            if finalizer in obj.metadata.finalizers:
+                result = await _call_function(clean_up, obj, client)
+                # A function that has swallowed its cancellation may not have finished.
+                if result.requeue_after is None and not (call.has_timed_out or self._tasks.closed):
+                    with suppress(NotFoundError):
+                        await writer.change_finalizers(remove=finalizer)
                 return result
         return Result()
 
-    async def _call_user_function(self, function: Reconcile[Any], obj: Any) -> Result:
-        delay = await function(obj, self._client)
-        if delay is None:
-            return Result()
-        return Result(
-            parse_positive_duration(
-                delay, f"the result of {getattr(function, '__name__', function)}, if not None,"
-            )
-        )
 
-    async def _set_finalizers(self, obj: Any, finalizers: list[str]) -> Any:
-        """Replaces the object's finalizers. The patch includes resourceVersion, so that it fails instead of
-        dropping a finalizer that another controller has just added.
-        """
-        metadata = {"finalizers": finalizers, "resourceVersion": obj.metadata.resource_version}
-        return await self._client.patch(obj, {"metadata": metadata}, type="merge")
+async def _call_function(function: Reconcile[Any], obj: Any, client: Client) -> Result:
+    delay = await function(obj, client)
+    if delay is None:
+        return Result()
+    if isinstance(delay, timedelta):
+        delay = min(delay.total_seconds(), MAX_DELAY_SECONDS)
+    if not isinstance(delay, bool) and isinstance(delay, int | float) and -inf < delay <= 0:
+        return Result(_OVERDUE_DELAY_SECONDS)
+    name = getattr(function, "__name__", function)
+    return Result(parse_positive_duration(delay, f"the result of {name}, if not None,"))

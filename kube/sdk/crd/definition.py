@@ -73,6 +73,12 @@ def group_versions(classes: Iterable[type[CustomResource]]) -> list[list[type[Cu
     return list(groups.values())
 
 
+def get_gvr(cls: type) -> tuple[str, str, str]:
+    """Returns the group, version and plural of a class."""
+    group, _, version = get_api_version_and_kind(cls)[0].rpartition("/")
+    return group, version, _build_shared_spec(cls)["names"]["plural"]
+
+
 def _decode(kind: type[T], tree: Mapping[str, Any], cls: type) -> T:
     try:
         decoded = serializer.decode_strict(kind, serializer.encode(tree), encoded=True)

@@ -20,7 +20,9 @@ def resolve_empty_defaults(schema: Schema, name: str = "", outer_rules: str = ""
     if EMPTY_DEFAULT in schema:
         empty = schema.pop(EMPTY_DEFAULT)
         schema.update({"default": empty} if _needs_default(name, outer_rules, own) else {"nullable": True})
-    inner = {key: schema[key] for key in ("items", "additionalProperties") if isinstance(schema.get(key), dict)}
+    inner = {
+        key: schema[key] for key in ("items", "additionalProperties") if isinstance(schema.get(key), dict)
+    }
     for key, each in (inner | schema.get("properties", {})).items():
         resolve_empty_defaults(each, key, " ".join((outer_rules, *own)))
     # The server checks a default against the rules without applying the defaults inside it.

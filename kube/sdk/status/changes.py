@@ -95,7 +95,9 @@ def with_fields(status: Tree, fields: Fields) -> tuple[Tree, list[Part]]:
 def is_status_ignored(patch: object, patched: Any) -> bool:
     """Returns whether a patch was meant to change the status, and its result does not show that."""
     if isinstance(patch, list):
-        return any(each.get("op") != "test" and f"{each.get('path')}/".startswith("/status/") for each in patch)
+        return any(
+            each.get("op") != "test" and f"{each.get('path')}/".startswith("/status/") for each in patch
+        )
     if not isinstance(patch, Mapping) or not patch.get("status"):
         return False
     status = codec.to_tree(getattr(patched, "status", None) or {})

@@ -25,7 +25,9 @@ class StatusWriter:
     stored, in the type of ``obj``.
     """
 
-    def __init__(self, client: TypedClient, history: CallHistory | None, resource: Resource, obj: Any) -> None:
+    def __init__(
+        self, client: TypedClient, history: CallHistory | None, resource: Resource, obj: Any
+    ) -> None:
         self._client = client
         self._history = history or CallHistory(client.transport)
         self._resource = resource

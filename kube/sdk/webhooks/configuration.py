@@ -1,0 +1,90 @@
+"""Builds the objects that make an API server call an operator's webhooks. Does no I/O."""
+
+from base64 import b64encode
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from kube.client.kinds import Kind
+from kube.sdk.webhooks.webhook import Admission, Conversion
+
+CONFIGURATION_KINDS: Final = {
+    "mutate": "MutatingWebhookConfiguration",
+    "validate": "ValidatingWebhookConfiguration",
+}
+
+
+class Route(NamedTuple):
+    kind: Kind[Any]
+    gvr: tuple[str, str, str]
+    hook: Admission | Conversion
+
+
+class Address(NamedTuple):
+    """Where the API server finds the webhooks: at a URL, or else behind a Service."""
+
+    url: str = ""
+    service: str = ""
+    """``NAMESPACE/NAME``."""
+    ca: bytes = b""
+
+    def build_client_config(self, path: str) -> dict[str, Any]:
+        config = {"caBundle": b64encode(self.ca).decode()} if self.ca else {}
+        if self.url:
+            return {"url": self.url.rstrip("/") + path, **config}
+        namespace, _, name = self.service.partition("/")
+        return {"service": {"namespace": namespace, "name": name, "path": path}, **config}
+
+
+def assign_paths(routes: Iterable[Route]) -> dict[str, Route]:
+    """Returns the routes by their URL path. Raises TypeError if a kind has two conversions."""
+    paths: dict[str, Route] = {}
+    for route in routes:
+        group, version, plural = route.gvr
+        if isinstance(route.hook, Conversion):
+            path = f"/convert.{plural}.{group}"
+            if path in paths:
+                raise TypeError(f"two Webhooks convert {plural}.{group}: pass all functions to one")
+        else:
+            suffix = f"{plural}.{version}.{group or 'core'}"
+            path = f"/{route.hook.type}.{suffix}"
+            if path in paths:
+                path = f"/{route.hook.type}-{len(paths)}.{suffix}"
+        paths[path] = route
+    return paths
+
+
+def build_admission_configurations(
+    name: str, routes: Mapping[str, Route], address: Address
+) -> list[dict[str, Any]]:
+    webhooks: dict[str, list[dict[str, Any]]] = {}
+    for path, (_, (group, version, plural), hook) in routes.items():
+        if isinstance(hook, Admission):
+            rule = {"apiGroups": [group], "apiVersions": [version], "resources": [plural]}
+            entry = {
+                "name": path.removeprefix("/"),
+                "admissionReviewVersions": ["v1"],
+                "clientConfig": address.build_client_config(path),
+                "rules": [{**rule, "operations": list(hook.operations)}],
+                "sideEffects": "None",
+            }
+            webhooks.setdefault(CONFIGURATION_KINDS[hook.type], []).append(entry | hook.settings)
+    api_version = "admissionregistration.k8s.io/v1"
+    return [
+        {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "webhooks": entries}
+        for kind, entries in webhooks.items()
+    ]
+
+
+def build_conversions(routes: Mapping[str, Route], address: Address) -> dict[str, dict[str, Any]]:
+    """Returns ``spec.conversion`` for each CRD, by its name."""
+    return {
+        f"{plural}.{group}": {
+            "strategy": "Webhook",
+            "webhook": {
+                "conversionReviewVersions": ["v1"],
+                "clientConfig": address.build_client_config(path),
+            },
+        }
+        for path, (_, (group, _, plural), hook) in routes.items()
+        if isinstance(hook, Conversion)
+    }

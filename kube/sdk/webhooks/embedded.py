@@ -1,0 +1,78 @@
+"""Registers webhooks with an embedded cluster, which calls them in process."""
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.apimachinery.errors import AlreadyExistsError, ApiError
+from kube.apiserver.webhook.in_process import DOMAIN, InProcessWebhooks
+from kube.base.logging import USER, get_logger
+from kube.client.errors import ClientClosedError
+from kube.sdk.client import Client
+from kube.sdk.webhooks import configuration
+from kube.sdk.webhooks.configuration import Address, Route
+from kube.sdk.webhooks.reviews import Reviewer
+from kube.sdk.webhooks.webhook import Admission
+
+
+@asynccontextmanager
+async def serve_in_process(
+    name: str, routes: Mapping[str, Route], client: Client, cluster: InProcessWebhooks
+) -> AsyncIterator[None]:
+    """The admission configurations exist during the block. A CRD keeps its conversion afterwards, because without
+    one the server would return wrong data instead of an error.
+    """
+    if cluster.lasting_transport is not None:
+        client = client._copy(transport=cluster.lasting_transport)  # noqa: SLF001  # internal API
+    replicas = cluster.handlers.setdefault(name + DOMAIN, [])
+    if any(isinstance(each, Reviewer) and _identify(each.routes) != _identify(routes) for each in replicas):
+        raise ValueError(f"another operator named {name} serves other webhooks: give each Operator a name")
+    reviewer = Reviewer(routes, client)
+    replicas.append(reviewer)
+    try:
+        await _install(name, routes, client)
+        yield
+    finally:
+        if cluster.lasting_transport is None:
+            if len(replicas) == 1:
+                await _uninstall(name, client)
+            replicas.remove(reviewer)
+            await reviewer.aclose()
+
+
+def _identify(routes: Mapping[str, Route]) -> dict[str, object]:
+    """Returns a value that is equal for the replicas of one operator."""
+    functions = {
+        path: each.hook.function for path, each in routes.items() if isinstance(each.hook, Admission)
+    }
+    return dict.fromkeys(routes) | {
+        path: getattr(each, "__code__", type(each)) for path, each in functions.items()
+    }
+
+
+async def _install(name: str, routes: Mapping[str, Route], client: Client) -> None:
+    address = Address(url=f"https://{name}{DOMAIN}")
+    for crd, conversion in configuration.build_conversions(routes, address).items():
+        patch = [{"op": "add", "path": "/spec/conversion", "value": conversion}]
+        await client.patch(CustomResourceDefinition, crd, patch)
+    wanted = {
+        each["kind"]: each for each in configuration.build_admission_configurations(name, routes, address)
+    }
+    # A process that was killed has left its configurations in the data directory.
+    for kind in configuration.CONFIGURATION_KINDS.values():
+        if kind not in wanted:
+            await client.delete(kind, name, missing_ok=True)
+            continue
+        try:
+            await client.create(wanted[kind])
+        except AlreadyExistsError:
+            await client.patch(kind, name, {"webhooks": wanted[kind]["webhooks"]}, type="merge")
+
+
+async def _uninstall(name: str, client: Client) -> None:
+    for kind in configuration.CONFIGURATION_KINDS.values():
+        try:
+            with suppress(ClientClosedError):
+                await client.delete(kind, name, missing_ok=True)
+        except ApiError as error:
+            get_logger(USER).warning(f"cannot delete the {kind} {name}", error=str(error))
