@@ -49,9 +49,12 @@ if TYPE_CHECKING:
     from kube.etcd.client.config import Etcd3Config
     from kube.kubelet.config import KubeletConfig
     from kube.sdk.client import Client
-    from kube.sdk.controller import Controller
+    from kube.sdk.controller import Controller, Operator
     from kube.sdk.convert import from_dict, to_dict, to_yaml
     from kube.sdk.crd.definition import build_crd
+    from kube.sdk.triggers import generation_changed
+    from kube.sdk.units import parse_duration, parse_quantity
+    from kube.sdk.webhooks.webhook import Webhook
     from kube.simulation.scenario.run import simulate
     from kube.snapshots.snapshot import Snapshot, SnapshotError
     from kube.store.wal.disk import DataDirectoryError
@@ -88,6 +91,7 @@ else:
         "ListenError": "kube.base.errors",
         "Model": "kube.client.classes.model",
         "NotFoundError": "kube.apimachinery.errors",
+        "Operator": "kube.sdk.controller",
         "PodProgram": "kube.cri.programs.program",
         "PrinterColumn": "kube.client.classes.model",
         "ScaleSubresource": "kube.client.classes.model",
@@ -95,13 +99,17 @@ else:
         "SnapshotError": "kube.snapshots.snapshot",
         "TracingOptions": "kube.tracing.options",
         "WatchFellBehindError": "kube.client.errors",
+        "Webhook": "kube.sdk.webhooks.webhook",
         "ask_why": "kube.why.answer:why",
         "build_crd": "kube.sdk.crd.definition",
         "cel_rule": "kube.client.classes.model",
         "from_dict": "kube.sdk.convert",
+        "generation_changed": "kube.sdk.triggers",
         "list_type": "kube.client.classes.model",
         "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
         "open_store": "kube.actors.embedded_store",
+        "parse_duration": "kube.sdk.units",
+        "parse_quantity": "kube.sdk.units",
         "simulate": "kube.simulation.scenario.run",
         "to_dict": "kube.sdk.convert",
         "to_yaml": "kube.sdk.convert",
@@ -139,6 +147,7 @@ __all__ = [
     "ListenError",
     "Model",
     "NotFoundError",
+    "Operator",
     "PodProgram",
     "PrinterColumn",
     "ScaleSubresource",
@@ -146,14 +155,18 @@ __all__ = [
     "SnapshotError",
     "TracingOptions",
     "WatchFellBehindError",
+    "Webhook",
     "__version__",
     "ask_why",
     "build_crd",
     "cel_rule",
     "from_dict",
+    "generation_changed",
     "list_type",
     "load_kubeconfig",
     "open_store",
+    "parse_duration",
+    "parse_quantity",
     "simulate",
     "to_dict",
     "to_yaml",

@@ -22,7 +22,7 @@ from kube.testing.blocking import (
 from kube.testing.blocking_client import BlockingClient
 
 if TYPE_CHECKING:
-    from kube.sdk.controller import Controller
+    from kube.sdk.controller import Controller, Operator
 
 P = ParamSpec("P")
 
@@ -138,9 +138,13 @@ class KubeServer(BlockingProxy):
     stop_component = blocking_method(Cluster.stop_component)
 
     def running(
-        self, controller: "Controller[Any]", *, lease: str = "", listen: tuple[str, int] | None = None
+        self,
+        controller: "Controller[Any] | Operator",
+        *,
+        lease: str = "",
+        listen: tuple[str, int] | None = None,
     ) -> BlockingContext[str]:
-        """Runs a controller on the cluster's thread for the duration of a ``with`` block. See ``Controller.running``."""
+        """Runs a controller or an operator on the cluster's thread for the duration of a ``with`` block. See ``Operator.running``."""
         return BlockingContext(
             controller.running(self._target.client, lease=lease, listen=listen), self._thread
         )
