@@ -57,7 +57,7 @@ spec:
       serviceAccountName: websites
       containers:
       - name: operator
-        image: example.com/websites  # your image, whose entry point is: python websites.py
+        image: example.com/websites  # your build of the Dockerfile
         env: [{name: PROBE_PORT, value: "8080"}]
         ports: [{name: http, containerPort: 8080}]
         startupProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 1, failureThreshold: 120}

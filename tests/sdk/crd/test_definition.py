@@ -59,7 +59,7 @@ def test_the_crd_has_what_the_class_says():
     ]
     assert spec["properties"]["image"] == {"type": "string", "description": "The container image."}
     assert spec["properties"]["replicas"] == {**INT, "minimum": 0, "maximum": 20, "default": 1}
-    assert spec["properties"]["host"] == {"type": "string"}
+    assert spec["properties"]["host"] == {"type": "string", "nullable": True}
     assert spec["properties"]["routes"]["x-kubernetes-list-map-keys"] == ["path"]
     assert status["properties"]["conditions"]["x-kubernetes-list-map-keys"] == ["type"]
     assert "default" not in status
@@ -85,8 +85,8 @@ class Size(TypedDict, total=False):
         ),
         ((Annotated[str, Meta(extra_json_schema={"format": "ipv4"})],), {"type": "string", "format": "ipv4"}),
         ((dict[str, int],), {"type": "object", "additionalProperties": INT}),
-        ((Sequence[int], ()), {"type": "array", "items": INT}),
-        ((Any, None), {"x-kubernetes-preserve-unknown-fields": True}),
+        ((Sequence[int], ()), {"type": "array", "items": INT, "nullable": True}),
+        ((Any, None), {"x-kubernetes-preserve-unknown-fields": True, "nullable": True}),
         ((Point,), {"type": "object", "properties": {"x": INT}, "required": ["x"]}),
         ((Size,), {"type": "object", "properties": {"x": INT}}),
         (
