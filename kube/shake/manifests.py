@@ -38,7 +38,12 @@ def read_manifests(source: Any) -> list[sources.ManifestItem]:
     ShakeSetupError on failure.
     """
     if isinstance(source, list | tuple) and not isinstance(source, sources.ManifestItem):
-        return [item for each in source for item in read_manifests(each)]
+        # The versions of a kind share a CRD, so classes are read together.
+        crds = sources.read_objects([each for each in source if isinstance(each, type)])
+        return [
+            *crds,
+            *(item for each in source if not isinstance(each, type) for item in read_manifests(each)),
+        ]
     try:
         if command := _get_render_command(source):
             return list(

@@ -191,8 +191,8 @@ def _is_immutable(schema: Json) -> bool:
 
 
 def _generate_alternative_values(value: Any, schema: Json, name: str) -> list[Any]:
-    if "enum" in schema:
-        return [each for each in schema["enum"] if each not in (value, None)]
+    if members := _get_enum(schema):
+        return [each for each in members if each not in (value, None)]
     if isinstance(value, bool):
         return [not value]
     if isinstance(value, int | float):
@@ -228,8 +228,8 @@ def _generate_non_default_value(schema: Json, name: str, depth: int = _MAX_DEPTH
     kind, default = schema.get("type"), schema.get("default")
     if default is not None and not isinstance(default, dict | list):
         return next(iter(_generate_alternative_values(default, schema, name)), None)
-    if schema.get("enum"):
-        return schema["enum"][-1]
+    if members := _get_enum(schema):
+        return members[-1]
     if schema.get("x-kubernetes-int-or-string"):
         return "1Gi" if name in ("memory", "storage") else 1
     if kind in ("integer", "number"):
@@ -247,3 +247,8 @@ def _generate_non_default_value(schema: Json, name: str, depth: int = _MAX_DEPTH
         key: _generate_non_default_value(fields[key], key, depth - 1) for key in wanted or [*fields][-1:]
     }
     return {key: each for key, each in examples.items() if each is not None} or None
+
+
+def _get_enum(schema: Any) -> list[Any]:
+    """The CRD of a class has the values of a nullable enum in ``allOf``."""
+    return next((each["enum"] for each in (schema, *schema.get("allOf", ())) if each.get("enum")), [])
