@@ -33,7 +33,8 @@ nav:
   - Writing controllers: docs/guides/writing-controllers.md
   - Faults and time: docs/guides/test-bench.md
   - Snapshots: docs/guides/snapshots.md
-  - Webhooks: docs/guides/testing-webhooks.md
+  - Writing webhooks: docs/guides/writing-webhooks.md
+  - Testing webhooks: docs/guides/testing-webhooks.md
   - Scripted pods: docs/guides/scripted-pods.md
   - kube shake: docs/guides/shake.md
   - kube shake without a test script: docs/guides/shake-projects.md
