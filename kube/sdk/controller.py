@@ -18,9 +18,9 @@ from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.apiserver.server import ListenError
 from kube.base.callbacks import require_non_async_function
 from kube.base.concurrency.tasks import finish_despite_cancellation
+from kube.base.errors import ListenError
 from kube.client.errors import KubeconfigError
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.client.kinds import Kind, T
@@ -219,7 +219,7 @@ class Operator:
 
         An embedded cluster calls the webhooks in process. For any other client, or with ``webhook_listen`` or
         ``cert_dir``, they are served over TLS: by default on port 9443, with ``tls.crt`` and ``tls.key`` from
-        ``/tmp/k8s-webhook-server/serving-certs``.
+        ``$TMPDIR/k8s-webhook-server/serving-certs``.
         """
         _require_async_client(client)  # now, because a plain `with` would fail before the block is entered
 

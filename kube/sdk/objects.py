@@ -248,7 +248,8 @@ class ObjectClient(ResolvingClient):
         ``Controller``.
         """
         patch = partial(
-            self.patch,
+            ObjectClient.patch,  # the arguments have been checked already
+            self,
             type="apply",
             field_manager=field_manager or self._field_manager,
             field_validation="Strict",

@@ -335,7 +335,7 @@ class BlockingClient(BlockingProxy):
         message: str = "",
         fields: Mapping[str, Any] | Struct | None = None,
     ) -> T:
-        """Sets a status condition for the object's current generation. A ``status`` of None means Unknown. ``fields`` holds other status fields to set in the same request: a dict with JSON names, or an instance of the status class, all of whose fields are set unless they are None or empty by default."""
+        """Sets a status condition for the object's current generation. A ``status`` of None means Unknown."""
     def update(
         self,
         obj: T | Mapping[str, Any],
@@ -359,7 +359,7 @@ class BlockingClient(BlockingProxy):
         dry_run: bool = False,
         field_manager: str = "",
     ) -> T:
-        """Writes only the status. All other fields of ``obj`` except its metadata are ignored."""
+        """Replaces the status. All other fields of ``obj`` except its metadata are ignored. Raises ConflictError if the object has changed since it was read, unless the same reconcile has changed it."""
     @overload
     def update_subresource(
         self,

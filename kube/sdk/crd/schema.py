@@ -68,6 +68,8 @@ def build_schema(info: inspect.Type, path: str, parents: tuple[type, ...] = ()) 
     if is_nullable(info):
         schema["nullable"] = True
         if "enum" in schema:  # null never matches an enum, but it skips allOf
+            if schema.get("type") == "string":  # the cost estimate of a CEL rule does not look into allOf
+                schema.setdefault("maxLength", max(map(len, schema["enum"])))
             schema["allOf"] = [{"enum": schema.pop("enum")}]
     return schema
 

@@ -11,6 +11,7 @@ from kube.api.resources import Resource
 from kube.apimachinery.errors import ConflictError, ForbiddenError, conflict
 from kube.client.classes import codec
 from kube.client.classes.transport import ClassTransport
+from kube.client.mistakes import annotate_patch_errors
 from kube.client.typed import TypedClient
 from kube.sdk.resolution import get_user_class
 from kube.sdk.status import changes
@@ -146,11 +147,14 @@ class StatusWriter:
 
     async def _patch(self, patch: Tree | list[Tree], subresource: str = "") -> Any:
         meta = self._obj.metadata
-        return await self._client.patch(
-            self._cls or self._resource,
-            meta.name,
-            patch,
-            type="json" if isinstance(patch, list) else "merge",
-            namespace=meta.namespace,
-            subresource=subresource,
-        )
+        # The public method would check and resolve its arguments again.
+        with annotate_patch_errors(patch, self._resource, subresource):
+            return await TypedClient.patch(
+                self._client,
+                self._cls or self._resource,
+                meta.name,
+                patch,
+                type="json" if isinstance(patch, list) else "merge",
+                namespace=meta.namespace,
+                subresource=subresource,
+            )

@@ -9,7 +9,7 @@ from typing import Final
 from aiohttp import web
 
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.server import ListenError
+from kube.base.errors import ListenError
 from kube.base.logging import USER, get_logger
 from kube.sdk.webhooks.reviews import Reviewer
 
