@@ -39,13 +39,14 @@ def test_the_cluster_calls_the_webhooks_and_a_cron_job_waits_for_its_secret(kube
         assert client.wait_for(CronJob, "report", "Ready").status.variables == ("USER",)
 
 
-def test_no_single_fault_changes_the_outcome() -> None:
-    async def run_twice_and_delete(client: Client) -> None:
-        await client.apply([SECRET, cron_job("1,2 * * * *")])  # each trial starts at midnight
-        minute = int(client.now().replace(minute=0).timestamp()) // 60
-        await client.wait_for(Job, f"report-{minute + 2}", timeout="5m")
-        await client.wait_for_deletion(Job, f"report-{minute + 1}")
-        await client.delete(CronJob, "report")
-        await client.wait_for_deletion(CronJob, "report")
+async def run_twice_and_delete(client: Client) -> None:
+    await client.apply([SECRET, cron_job("1,2 * * * *")])  # each trial starts at midnight
+    minute = int(client.now().replace(minute=0).timestamp()) // 60
+    await client.wait_for(Job, f"report-{minute + 2}", timeout="5m")
+    await client.wait_for_deletion(Job, f"report-{minute + 1}")
+    await client.delete(CronJob, "report")
+    await client.wait_for_deletion(CronJob, "report")
 
+
+def test_no_single_fault_changes_the_outcome() -> None:
     shake(operator.run, run_twice_and_delete, setup=[CronJob, CronJobV2], virtual_time=True, timeout="10m")

@@ -93,6 +93,7 @@ OPAQUE = {
     "AuthenticationConfiguration",
     "CauseFactory",
     "Clock",
+    "InProcessWebhooks",
     "LoadedScenario",
     "Metrics",
     "MutationDetector",

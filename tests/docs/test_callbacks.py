@@ -57,6 +57,8 @@ REFUSED = {
     "Context.spawn(factory)": lambda cluster: cluster.system.spawn(callback, name="a"),
     "Context.start(factory)": lambda cluster: cluster.system.start(callback, name="a"),
     "Controller(watches)": lambda _: kube.Controller("pods", callback, watches={"nodes": callback}),
+    "Controller(references)": lambda _: kube.Controller("pods", callback, references={"nodes": callback}),
+    "Controller(filter)": lambda _: kube.Controller("pods", callback, filter=callback),
     "ActorInformer.add_handler(handler)": lambda cluster: with_informer(
         cluster, lambda informer: informer.add_handler("a", callback)
     ),
@@ -76,6 +78,7 @@ REFUSED = {
     "simulate(progress)": lambda _: kube.simulate("scenario.yaml", progress=callback),
 }
 AWAITED = {
+    "Webhook(convert)",
     *("Informer.add_handler(add)", "Informer.add_handler(update)", "Informer.add_handler(delete)"),
     *(f"{each}.wait_for({name})" for each in ("Client", "BlockingClient") for name in ("name", "predicate")),
 }

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import kube
 from kube import actors
 from kube.api.types.core_v1 import ConfigMap, Pod
+from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.scheduler import Code, Status, VectorPlugin
 from tests.host.trial import RESULTS, build_pod
 
@@ -161,6 +162,55 @@ async def start_manager(trial, initializer):
     await trial.cluster.system.start(manager, name=trial.name)
 
 
+def with_controller(options):
+    async def trigger(trial):
+        reconciled = asyncio.Event()
+
+        async def reconcile(obj, client):
+            reconciled.set()
+
+        arguments = {"reconcile": reconcile, "label_selector": trial.selector, **options(trial)}
+        obj = await trial.create_config_map()
+        await trial.parts.enter_async_context(kube.Controller(ConfigMap, **arguments).running(trial.client))
+        if arguments["reconcile"] is reconcile:
+            await reconciled.wait()
+            await trial.client.patch(obj, {"data": {"a": ""}})
+        if "finalizers" in arguments:
+            await trial.client.delete(obj)
+
+    return trigger
+
+
+def admission_row(name):
+    async def trigger(trial):
+        webhook = kube.Webhook(ConfigMap, label_selector=trial.selector, **{name: trial.coroutine})
+        await trial.parts.enter_async_context(
+            kube.Operator(webhooks=[webhook], name=trial.name).running(trial.client)
+        )
+        await trial.create_config_map()
+
+    return Row(trigger, True, RESULTS)
+
+
+async def convert(trial):
+    class Old(kube.CustomResource, group=f"{trial.name}.example.com"):
+        pass
+
+    class New(Old, kind="Old", version="v2"):
+        pass
+
+    async def upgrade(_: Old) -> New:
+        return await trial.coroutine()
+
+    async def downgrade(_: New) -> Old:
+        return await trial.coroutine()
+
+    await trial.client.apply([Old, New])
+    operator = kube.Operator(webhooks=[kube.Webhook(Old, convert=[upgrade, downgrade])], name=trial.name)
+    await trial.parts.enter_async_context(operator.running(trial.client))
+    await trial.client.create(New(metadata=ObjectMeta(name="a")))
+
+
 def reloading_row(name, options):
     def settings(trials):
         def changes():
@@ -216,6 +266,20 @@ ROWS = {
     "Informer.add_handler(delete)": Row(with_informer(lambda t, i: i.add_handler(delete=t.coroutine)), True),
     "ControllerManager(initializers)": Row(lambda t: start_manager(t, t.function), refused=RESULTS),
     "ManagedController.reconcile": Row(with_controller_class(reconciles=True), True, RESULTS),
+    "Controller(reconcile)": Row(with_controller(lambda t: {"reconcile": t.coroutine}), True, RESULTS),
+    "Controller(finalizers)": Row(
+        with_controller(lambda t: {"finalizers": {"example.com/a": t.coroutine}}), True, RESULTS
+    ),
+    "Controller(watches)": Row(with_controller(lambda t: {"watches": {ConfigMap: t.function}})),
+    "Controller(references)": Row(
+        with_controller(lambda t: {"references": {Pod: t.function}}), refused=RESULTS
+    ),
+    "Controller(filter)": Row(
+        with_controller(lambda t: {"filter": t.function}), refused=RESULTS.keys() - {"true"}
+    ),
+    "Webhook(default)": admission_row("default"),
+    "Webhook(validate)": admission_row("validate"),
+    "Webhook(convert)": Row(convert, True, RESULTS),
     "Gather.__call__(calls)": Row(gather, True),
     "Watch(keys)": Row(with_controller_class(lambda t: actors.Watch(ConfigMap, t.function)), refused=RESULTS),
     "Watch(indexes)": Row(

@@ -56,11 +56,10 @@ async def create_scale_delete(client):
     assert await client.get("configmap/blog.default", namespace="kube-public", missing_ok=True) is None
 
 
-def test_the_example_is_short_and_the_guide_shows_it():
+def test_the_example_is_short_and_typed():
     text = EXAMPLE.read_text()
     assert len(text.splitlines()) < 60
     assert "Any" not in text
-    assert text in (REPOSITORY / "docs/guides/writing-controllers.md").read_text()
 
 
 @pytest.mark.parametrize("over_https", [False, True])

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kube import Client, Cluster, ForbiddenError, ImageRule
-from kube.testing import serving_certificate
+from kube.testing import serving_certificate, shake
 from tests.e2e.harness import REPOSITORY
 from tests.real_apiserver import real_apiserver
 from tests.sdk.contract.world import manifest
@@ -131,7 +131,19 @@ def test_cert_manager_injects_the_ca_by_default():
     ] * 3
 
 
-def test_its_own_tests_pass_with_every_fault(tmp_path):
+def test_it_survives_a_kill_after_it_has_started_a_job(operator):
+    own = import_module("test_cronjobs")
+    options = {"virtual_time": True, "timeout": "10m", "runs": 2, "quiet": 2, "only": "kill:create Job*1"}
+    assert (
+        shake(operator.run, own.run_twice_and_delete, setup=[own.CronJob, own.CronJobV2], **options).trials
+        == 1
+    )
+
+
+@pytest.mark.parametrize(
+    "selection", ["not single_fault", pytest.param("single_fault", marks=pytest.mark.slow)]
+)
+def test_its_own_tests_pass(tmp_path, selection):
     assert not any("Any" in each.read_text() for each in EXAMPLE.glob("*.py"))
     folder = shutil.copytree(EXAMPLE, tmp_path / "cronjob")
-    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=folder, check=True)
+    subprocess.run([sys.executable, "-m", "pytest", "-q", "-k", selection], cwd=folder, check=True)

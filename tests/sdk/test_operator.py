@@ -200,7 +200,7 @@ async def test_a_controller_that_can_no_longer_watch_is_not_ready():
     ):
         await wait_for_readyz("ok")
         with cluster.faults.fail(resource="secrets", status=403):
-            cluster.faults.break_watches(resource="secrets")
+            cluster.faults.break_watches(resource="secrets").remove()
             await wait_for_readyz("the controller can't list or watch")
         await wait_for_readyz("ok")
 

@@ -117,6 +117,12 @@ async def discover(client, world, kind="deploy"):
     return await client.discover(kind)
 
 
+@row()
+async def now(client, world):
+    found = client.now()
+    return (await found if asyncio.iscoroutine(found) else found).tzname()
+
+
 @row(kind=("nonsense",))
 async def resource(client, world, kind="deploy"):
     found = client.resource(kind)

@@ -88,7 +88,7 @@ def test_each_public_method_and_option_has_a_row():
 
 
 def test_the_blocking_client_declares_each_method_that_makes_a_request():
-    assert METHODS.keys() - vars(BlockingClient).keys() == {"aclose", "from_kubeconfig", "resource"}
+    assert METHODS.keys() - vars(BlockingClient).keys() == {"aclose", "from_kubeconfig", "now", "resource"}
 
 
 @pytest.mark.long
