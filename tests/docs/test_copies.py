@@ -42,7 +42,7 @@ LIVE = {
     *("Controller", "ControllerManager", "Environment", "InformerFactory", "Ref", "Reply", "because"),
     *("BlockingContext", "BlockingFaults", "BlockingRule", "BlockingStream", "ClientWatch", "TypedClient"),
     *("ActorInformer", "EventRecorder", "Lister", "Timer", "TaskOwner", "CycleState", "PodInfo", "RowView"),
-    *("ResourceTable", "SeededRandom", "ActorInfo", "Logger"),
+    *("ResourceTable", "SeededRandom", "ActorInfo", "Logger", "Operator", "Webhook"),
 }
 """They stand for tasks, connections or a running cluster, like a socket or a thread, or are only base classes."""
 KEY = store.KeyValue(b"a", b"b", 1, 2, 3, 0)
