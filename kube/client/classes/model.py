@@ -126,6 +126,8 @@ class _ModelMeta(StructMeta):
         if "group" in options:
             bases = (cls._build_base_with_type_meta(bases, options.setdefault("kind", name), options),)
         namespace["_options"] = MappingProxyType(options)
+        # _GIVEN_FIELDS needs weak references, which msgspec allows only with the garbage collector.
+        given |= {"gc": True, "weakref": True}
         return super().__new__(cls, name, bases, namespace, **{"kw_only": True, **given})
 
     if not TYPE_CHECKING:  # type checkers would take this for the signature of each constructor
@@ -146,7 +148,7 @@ class _ModelMeta(StructMeta):
             "api_version": f"{options['group']}/{options.setdefault('version', 'v1')}",
             "kind": kind,
         }
-        return StructMeta.__new__(cls, f"_{kind}TypeMeta", bases, namespace, kw_only=True)
+        return StructMeta.__new__(cls, f"_{kind}TypeMeta", bases, namespace, kw_only=True, gc=True)
 
 
 @dataclass_transform(kw_only_default=True, frozen_default=True, field_specifiers=(msgspec.field,))
@@ -154,8 +156,6 @@ class Model(
     ApiStruct,
     metaclass=_ModelMeta,
     frozen=True,
-    gc=True,
-    weakref=True,
     rename="camel",
     omit_defaults=False,
     forbid_unknown_fields=False,

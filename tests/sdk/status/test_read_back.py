@@ -20,7 +20,7 @@ SEEDS = range(30 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 2)
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 
 
-class Item(Model):
+class Item(Model, gc=False):
     name: str
     note: str | None = None
     tags: tuple[str, ...] = ()
