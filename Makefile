@@ -55,9 +55,8 @@ generate: $(DEV)
 	$(BIN)/python -m scripts.generate_api_types
 	$(BIN)/python -m scripts.generate_etcd_messages
 	$(BIN)/python -m scripts.generate_blocking_stub
-	$(BIN)/python -m scripts.public_api
 	REWRITE=1 $(BIN)/python -m pytest -q -m 'not slow' tests/docs/test_command_reference.py \
-		tests/store/raft/test_scenarios.py tests/integration/test_hot_paths.py
+		tests/docs/test_public_api.py tests/store/raft/test_scenarios.py tests/integration/test_hot_paths.py
 
 # Each platform has its own cache, because mypy discards a cache written for another platform.
 types-%: $(DEV)

@@ -137,7 +137,11 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
         return self.node_lease_duration_seconds * 0.25
 
     def __post_init__(self) -> None:
+        amounts = {"capacity": self.capacity, "reserved": self.reserved}
         coerce_fields(self, capacity=_to_amounts, reserved=_to_amounts)
+        for field, given in amounts.items():  # numbers pass the type check as text, but stay numbers
+            if isinstance(given, Mapping):
+                force_setattr(self, field, given)
         require_positive(self, "node_lease_duration_seconds", "node_status_update_frequency")
         for problem in self._validation_errors():
             raise ValueError(f"node {self.node_name!r}: {problem}")
