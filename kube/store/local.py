@@ -173,8 +173,8 @@ class LocalStore(RangeReader):
         if (
             type(request.key) is not bytes
             or request.range_end != b""
-            or request.sort_order
-            or request.sort_target
+            or request.sort_order != 0
+            or request.sort_target != 0
         ):
             request = coerce_range(request)
         if not request.key:

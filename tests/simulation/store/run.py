@@ -45,7 +45,7 @@ run.
 def run_seed(seed: int, log: Callable[[str], None] | None = None, *, judged: bool = True) -> Outcome:
     """Implements ``tests.simulation.outcome.RunSeed``."""
     # The actor runtime would print a traceback for each injected crash. SimulatedMember reports the other errors.
-    logger = logging.getLogger("kube.actors.runtime")
+    logger = logging.getLogger("kube.user")
     level = logger.level
     logger.setLevel(logging.CRITICAL)
     try:
