@@ -34,6 +34,8 @@ nav:
   - Faults and time: docs/guides/test-bench.md
   - Snapshots: docs/guides/snapshots.md
   - Writing webhooks: docs/guides/writing-webhooks.md
+  - examples/cronjob/README.md
+  - examples/controller/README.md
   - Testing webhooks: docs/guides/testing-webhooks.md
   - Scripted pods: docs/guides/scripted-pods.md
   - kube shake: docs/guides/shake.md
