@@ -30,7 +30,7 @@ class ListenError(PicklableError):
 
 
 def require_address(name: str, given: object) -> None:
-    """Raises TypeError unless ``given`` is None, or a host and a port. Raises ValueError for an invalid port."""
+    """Accepts None or ``(host, port)``. Raises ValueError for an invalid port, otherwise TypeError."""
     match given:
         case (str(), int(port)) if not 0 <= port <= 65535:
             raise ValueError(f"the port of {name} is 0 to 65535, not {port}")

@@ -385,7 +385,7 @@ class ObjectClient(ResolvingClient):
                 field_validation=field_validation,
                 force=force,
             )
-        # Manifests often have a status that nobody means to write, so an apply gets no warning.
+        # An apply does not warn about an ignored status, because exported manifests often include one.
         may_ignore_status = not subresource and type != "apply" and resource.subresource("status")
         if may_ignore_status and status_changes.is_status_ignored(patch, patched):
             mistakes.warn_of_ignored_status(resource)

@@ -1,7 +1,7 @@
 """Makes an absent list or map empty for the CEL rules that read it, as it is for the class.
 
-Other lists and maps get no default, because whoever creates an object owns its defaults, and the first apply of
-another field manager would then be a conflict.
+Other lists and maps get no default. The field manager that creates an object owns its defaulted fields, so
+another field manager would get a conflict when it first applies them.
 """
 
 import re
