@@ -1,7 +1,9 @@
 # make up         run a cluster in the foreground; Ctrl-C stops it
 # make test       run the quick tests
-# make test-long  run the long tests: seeds, planted bugs, real nodes
+# make test-long  run the long tests: seeds, the manual's examples, real nodes
 # make check      check format, lint, import contracts and types
+# make generate   rewrite all generated files
+# make release-check  check the types for other platforms, and replay the planted bugs
 # make docs       build the manual as a site in site/
 # make bench      run the benchmarks
 # make sim        run the whole cluster under faults, each seed under two PYTHONHASHSEEDs. SEEDS is the number of
@@ -25,7 +27,7 @@ FIRST ?= 1
 # Without cached bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up test test-long check docs format install bench sim mutants clean
+.PHONY: up test test-long lint check generate release-check docs format install bench sim mutants clean
 
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
@@ -36,21 +38,33 @@ test: $(DEV)
 test-long: $(DEV)
 	$(PYTEST) -m 'long and not slow' $(ARGS)
 
-check: $(DEV)
+lint: $(DEV)
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/python -m scripts.generate_api_types --check
 	$(BIN)/python -m scripts.generate_etcd_messages --check
 	$(BIN)/python -m scripts.generate_blocking_stub --check
 	$(BIN)/lint-imports
-	@$(MAKE) --no-print-directory -j 2 types-linux types-darwin types-win32
+
+check: lint types-linux
+
+release-check: types-darwin types-win32
+	$(PYTEST) -m slow tests/simulation/test_mutants.py
+
+generate: $(DEV)
+	$(BIN)/python -m scripts.generate_api_types
+	$(BIN)/python -m scripts.generate_etcd_messages
+	$(BIN)/python -m scripts.generate_blocking_stub
+	$(BIN)/python -m scripts.public_api
+	REWRITE=1 $(BIN)/python -m pytest -q -m 'not slow' tests/docs/test_command_reference.py \
+		tests/store/raft/test_scenarios.py tests/integration/test_hot_paths.py
 
 # Each platform has its own cache, because mypy discards a cache written for another platform.
 types-%: $(DEV)
 	$(BIN)/mypy --platform $* --cache-dir .mypy_cache/$*
 
 docs: $(DOCS)
-	$(BIN)/mkdocs build --strict
+	$(BIN)/python -m mkdocs build --strict
 
 format: $(DEV)
 	$(BIN)/ruff format .

@@ -17,7 +17,7 @@ jobs:
     - uses: actions/setup-python@v7
       with:
         python-version: "3.11"
-    - run: make check docs
+    - run: make check types-darwin types-win32 docs
 
   test:
     strategy:

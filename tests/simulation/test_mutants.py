@@ -35,7 +35,7 @@ def test_every_controller_has_a_planted_bug() -> None:
     assert set(controller_factories(ControllerSettings(root_ca=""))) - planted == set()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", mutants.MUTANTS, ids=lambda mutant: mutant.name)
 def test_a_planted_bug_is_found(mutant: "mutants.Mutant") -> None:
     seeds = [
@@ -47,7 +47,7 @@ def test_a_planted_bug_is_found(mutant: "mutants.Mutant") -> None:
     )
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("simulation", "covered"), [(STORE, 0), ("cluster", SEEDS)])
 def test_the_recorded_seeds_find_nothing_without_the_bugs(simulation: str, covered: int) -> None:
     """cluster/test_seeds.py already runs the cluster's first seeds."""
