@@ -8,7 +8,23 @@ theme:
   font: false
   features: [content.code.copy, navigation.footer, navigation.sections, search.highlight]
 
-plugins: [search]
+plugins:
+- search
+- mkdocstrings:
+    handlers:
+      python:
+        options:
+          docstring_style: null
+          filters: []
+          line_length: 82
+          separate_signature: true
+          show_bases: false
+          show_if_no_docstring: true
+          show_overloads: false
+          show_root_heading: true
+          show_signature_annotations: true
+          show_source: false
+          signature_crossrefs: true
 
 markdown_extensions:
 - pymdownx.highlight
@@ -64,7 +80,18 @@ nav:
   - High availability: docs/guides/high-availability.md
 - Reference:
   - Commands: docs/reference/commands.md
-  - Python API: docs/reference/python-api.md
+  - Python API:
+    - Overview: docs/reference/python-api.md
+    - docs/reference/api/cluster.md
+    - docs/reference/api/client.md
+    - docs/reference/api/operators.md
+    - docs/reference/api/errors.md
+    - docs/reference/api/testing.md
+    - docs/reference/api/store.md
+    - docs/reference/api/actors.md
+    - docs/reference/api/scheduler.md
+    - docs/reference/api/simulation.md
+    - docs/reference/api/types.md
   - Status: docs/reference/status.md
   - Compatibility: docs/reference/compatibility.md
   - Kubernetes versions: docs/reference/versions.md

@@ -87,9 +87,13 @@ class ApiError(PicklableError):
     def __init__(self, code: int, reason: str, message: str, details: StatusDetails | None = None) -> None:
         super().__init__(message)
         self.code = code
+        """The HTTP status code."""
         self.reason = reason
+        """The reason in the Status, such as `NotFound`, or an empty string."""
         self.message = message
+        """The human-readable error message."""
         self.details = details
+        """The affected object and the causes, if the server reported them."""
 
     @property
     def causes(self) -> tuple[StatusCause, ...]:

@@ -65,6 +65,7 @@ class KubeconfigError(Exception):
     def __init__(self, message: str, path: Path | None = None) -> None:
         super().__init__(message)
         self.path = path
+        """The file that caused the error, if there is one."""
 
 
 class InvalidKubeconfigEntryError(KubeconfigError):

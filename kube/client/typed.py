@@ -136,12 +136,14 @@ class TypedClient:
         """
         require_non_async_function("resources", resources)
         self.transport = transport
+        """The connection to the API server, which a `ControllerManager` can share."""
         self.service_account = service_account
         table = build_builtin_resource_table() if resources is None else resources
         self._table: Callable[[], ResourceTable] = (
             (lambda: table) if isinstance(table, ResourceTable) else table
         )
         self.namespace = namespace
+        """The namespace for calls that don't specify one."""
         self._resources_by_type: dict[type, Resource] = {}
         """The resource of each type that the transport itself takes and returns."""
         self._recent_objects: class_transport.RecentObjects = {}

@@ -54,6 +54,7 @@ class Watch(Generic[T]):
         self.resource_version = (
             resource_version if callable(request) else request.options.resource_version or ""
         )
+        """The resource version of the last event that was read."""
         self._transport = transport
         self._request = request
         self._limit = buffer or DEFAULT_BUFFER

@@ -98,6 +98,7 @@ class Cluster:
     @with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
         config = self.config = ClusterConfig(**merge_snapshot_settings(settings))
+        """The cluster's settings."""
         self.nodes: dict[str, KubeletNode] = {}
         self.published: dict[str, int] = {}
         """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""

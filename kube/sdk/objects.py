@@ -60,6 +60,7 @@ class ObjectClient(ResolvingClient):
     ) -> None:
         super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
         self.clock = SystemClock() if clock is None else clock
+        """The clock that the client uses for timestamps."""
         self._field_manager = "kube-actors"
         self._recorder: EventRecorder | None = None
 

@@ -359,6 +359,7 @@ class LocalStore(RangeReader):
             raise MemberNotFoundError(member)
 
     async def move_leader(self, target: int) -> None:
+        """Transfers leadership to another member."""
         await self.front.move_leader(target)
 
     async def ready(self) -> None:

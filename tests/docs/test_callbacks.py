@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Pod
 from kube.base.callbacks import require_non_async_function
 from kube.scheduler import SUCCESS
 from kube.testing import Prepare
-from tests.docs.reference import INTERNAL, OPAQUE, PUBLIC, SHOWN, entry
+from scripts.public_api import OPAQUE, PUBLIC, SHOWN, list_members
 
 
 async def callback(*_):
@@ -83,10 +83,6 @@ AWAITED = {
 MADE_BY_THE_PROJECT = ("Environment(", "Faults(", "PodProgram(", "Rule(")
 
 
-def is_documented(method, stub, summary):
-    return f"def {method}(" in stub or f"`{method}`" in summary.partition("describes its other methods")[2]
-
-
 def list_parameters():
     """The name and annotation of each parameter of a public function, constructor or method."""
     for module in map(import_module, PUBLIC):
@@ -94,14 +90,12 @@ def list_parameters():
             value = getattr(module, name)
             is_built_by_users = name not in OPAQUE and name not in SHOWN
             functions = {name: value} if callable(value) and is_built_by_users else {}
-            if isinstance(value, type) and (hidden := INTERNAL.get(name, ())) is not ...:
-                stub, summary, _ = entry(module.__name__, name)
+            if isinstance(value, type):
+                members = list_members(f"{module.__name__}.{name}").keys() - {"__init__"}
                 functions |= {
                     f"{name}.{method}": function
                     for method, function in inspect.getmembers(value, inspect.isfunction)
-                    if method not in hidden
-                    and (method == "__call__" or not method.startswith("_"))
-                    and is_documented(method, stub, summary)
+                    if method in members
                 }
             for owner, function in functions.items():
                 if hasattr(function, "__struct_fields__"):

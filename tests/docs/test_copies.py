@@ -17,7 +17,7 @@ from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
-from tests.docs.reference import OPAQUE, PUBLIC
+from scripts.public_api import OPAQUE, PUBLIC
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 CLASSES = {

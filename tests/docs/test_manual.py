@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.absolute_links import with_absolute_links
-from tests.docs.reference import API_TYPES, PUBLIC
+from scripts.public_api import API_TYPES, PUBLIC
 from tests.docs.test_documents import DOCUMENTS
 from tests.e2e.harness import REPOSITORY
 
@@ -27,7 +27,9 @@ def links(page: Path) -> list[tuple[Path, str]]:
 
 def anchors(page: Path) -> set[str]:
     headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+    return {*re.findall(r"^::: (\S+)", prose(page), re.MULTILINE)} | {
+        re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings
+    }
 
 
 def is_public(name: str) -> bool:

@@ -1,34 +1,41 @@
 """What users may import: the public modules, their reference page, and the paths of earlier releases."""
 
 import ast
-import os
+import fnmatch
 import re
 import subprocess
 import sys
 from importlib import import_module
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from kube.base.aliases import MOVED_MODULES
-from tests.docs.reference import (
+from scripts.public_api import (
     API_TYPES,
+    ATTRIBUTES,
     INTERNAL,
     OPAQUE,
     PUBLIC,
     SHOWN,
-    Stub,
-    entry,
-    is_public_type,
-    origins,
-    page,
-    public_names,
+    SIGNATURES,
+    format_signatures,
+    load_public_objects,
+    walk,
 )
 from tests.docs.test_documents import SNIPPETS
 from tests.e2e.harness import REPOSITORY
 
 RELEASED = Path(__file__).with_name("released_imports.txt")
+
+
+def origins(package: str) -> dict[str, tuple[str, str]]:
+    """The module and the name there of everything that ``package`` imports under ``if TYPE_CHECKING``."""
+    tree = ast.parse(Path(import_module(package).__file__).read_bytes())
+    (block,) = [node for node in tree.body if isinstance(node, ast.If)]
+    return {
+        alias.asname or alias.name: (node.module, alias.name) for node in block.body for alias in node.names
+    }
 
 
 @pytest.mark.parametrize("package", PUBLIC)
@@ -43,81 +50,65 @@ def test_a_public_module_has_the_same_names_for_type_checkers_and_programs(packa
 
 
 @pytest.mark.long
-def test_the_reference_page_lists_every_public_name_with_its_signature() -> None:
-    path = REPOSITORY / "docs/reference/python-api.md"
-    if os.environ.get("REWRITE"):
-        path.write_text(page(), encoding="utf-8")
-    assert path.read_text(encoding="utf-8") == page()
+def test_the_public_signatures_are_the_recorded_ones() -> None:
+    assert SIGNATURES.read_text(encoding="utf-8") == format_signatures(), (
+        "run make generate, and review the diff"
+    )
 
 
-def find_undescribed(text: str) -> list[str]:
-    """Returns the names, fields and methods that have no description on a reference page."""
-    found = re.findall(r"^### `(.*)`\n\n```", text, re.MULTILINE)
-    for stub in re.findall(r"```py\n(class .*?)```", text, re.DOTALL):
-        (owner,) = ast.parse(stub).body
-        for member, after in pairwise([*owner.body, None]):
-            match member:
-                case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
-                    is_described = name == "__init__" or ast.get_docstring(member)
-                case ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]):
-                    is_described = isinstance(after, ast.Expr)
-                case _:
-                    continue
-            if not is_described:
-                found.append(f"{owner.name}.{name}")
-    return found
+@pytest.mark.long
+def test_every_public_name_is_on_one_page_and_has_one_meaning() -> None:
+    text = "".join(page.read_text() for page in (REPOSITORY / "docs/reference/api").iterdir())
+    paths = load_public_objects()
+    shown = [path for pattern in re.findall(r"::: (\S+)", text) for path in fnmatch.filter(paths, pattern)]
+    assert sorted(shown) == sorted(paths)
+    assert len({path.rpartition(".")[2] for path in paths}) == len({each.path for each in paths.values()})
 
 
+def is_described(found) -> bool:
+    if found.docstring or found.name == "__init__" or "blocking_" in found.source:
+        return True
+    bases = found.parent.mro() if found.parent.is_class else ()
+    return any(found.name in base.members and base[found.name].docstring for base in bases)
+
+
+@pytest.mark.long
 def test_every_public_name_field_and_method_has_a_description() -> None:
-    assert find_undescribed(page()) == []
+    assert [path for path, found in walk() if not is_described(found)] == []
 
 
-def test_a_missing_description_is_found() -> None:
-    stub = 'class A:\n  x: int\n  y: int\n  """Described."""\n  def f(self): ...\n  Z = 1\n'
-    assert find_undescribed(f"### `A`\n\n```py\n{stub}```\n") == ["A", "A.x", "A.f", "A.Z"]
+def find_classes(annotation, modules):
+    """Yields the project's classes in an annotation, and in the aliases that it uses."""
+    for part in () if isinstance(annotation, str | None) else annotation.iterate(flat=True):
+        if getattr(part, "canonical_path", "").startswith("kube."):
+            found = modules[part.canonical_path]
+            if found.is_class:
+                yield found.canonical_path
+            elif found.is_attribute and not str(found.value).startswith(("TypeVar", "Annotated")):
+                yield from find_classes(found.value, modules)
 
 
-@pytest.mark.parametrize("package", PUBLIC)
-def test_public_signatures_show_only_public_types(package: str) -> None:
-    private = [
-        (name, origin)
-        for name in origins(package)
-        for origin in sorted(entry(package, name)[2])
-        if not is_public_type(origin)
-    ]
-    assert private == []
-
-
-@pytest.mark.parametrize(
-    ("module", "annotation", "private"),
-    [
-        ("kube.store.kv", "list[Event]", []),
-        ("kube.cluster.config", "File | None", []),
-        ("kube.actors.runtime.system", "Callable[[], 'ActorCell']", ["ActorCell"]),
-        ("kube.store.raft.status", "Status", ["Status"]),
-    ],
-    ids=["public", "alias of public types", "private in a string", "private with the name of a public type"],
-)
-def test_a_type_is_judged_by_its_origin(module: str, annotation: str, private: list[str]) -> None:
-    stub = Stub()
-    stub.annotation(module, ast.parse(annotation, mode="eval").body)
-    assert [origin[1] for origin in stub.used if not is_public_type(origin)] == private
-
-
-def test_a_public_name_has_one_meaning() -> None:
-    names = list(public_names().values())
-    assert sorted(names) == sorted(set(names))
-
-
-def test_the_tables_of_the_generator_name_existing_classes_and_members() -> None:
-    classes = {
-        name: getattr(import_module(module), original) for (module, original), name in public_names().items()
+@pytest.mark.long
+def test_public_signatures_show_only_public_types() -> None:
+    used = {
+        cls: path
+        for path, found in walk()
+        if not found.is_class
+        for typed in (found, *(found.parameters if found.is_function else ()))
+        for cls in find_classes(typed.annotation, found.modules_collection)
     }
+    public = {each.path for each in load_public_objects().values()}
+    assert len(used.keys() & public) > 100
+    assert {cls: path for cls, path in used.items() if cls not in public and not API_TYPES.match(cls)} == {}
+
+
+@pytest.mark.long
+def test_the_tables_of_members_name_existing_classes_and_members() -> None:
+    classes = {path.rpartition(".")[2]: found for path, found in load_public_objects().items()}
     assert {*INTERNAL, *SHOWN, *OPAQUE} - classes.keys() == set()
-    listed = [
-        (name, each) for name, members in (INTERNAL | SHOWN).items() if members is not ... for each in members
-    ]
-    assert [(name, each) for name, each in listed if not hasattr(classes[name], each)] == []
+    for table in (INTERNAL, SHOWN, ATTRIBUTES):
+        for name, members in table.items():
+            assert members is ... or members <= classes[name].all_members.keys(), name
 
 
 def test_importing_the_cluster_does_not_import_the_module_of_types() -> None:

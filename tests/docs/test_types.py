@@ -9,13 +9,7 @@ import pytest
 from tests.docs.test_documents import DOCUMENTS, NAMED, blocks
 from tests.e2e.harness import REPOSITORY
 
-SNIPPETS = [
-    block
-    for page in DOCUMENTS
-    if page.name != "python-api.md"  # it has signatures, not programs
-    for block in blocks(page)
-    if block.language in ("python", "py")
-]
+SNIPPETS = [block for page in DOCUMENTS for block in blocks(page) if block.language in ("python", "py")]
 ONLY_STRICT = (
     '# mypy: no-warn-unreachable, disable-error-code="ignore-without-code,redundant-expr,truthy-bool"'
 )

@@ -35,10 +35,15 @@ class Context(Generic[M]):
         self._cell = cell
         assert isinstance(cell.system, ActorSystem)
         self.system: ActorSystem = cell.system
+        """The actor system that this actor belongs to."""
         self.clock = self.system.clock
+        """The actor system's clock."""
         self.metrics = self.system.metrics
+        """The actor system's metrics registry."""
         self.path = cell.path
+        """This actor's path in the actor tree, which `ActorSystem.lookup` accepts."""
         self.self_ref: Ref[M] = cell.ref
+        """The reference through which others send messages to this actor."""
         self.tasks = cell.tasks
         self._timers = cell.timers
         self._prune_at = 0

@@ -26,6 +26,7 @@ class Ref(Generic[M_contra]):
         self._mailbox = mailbox
         self._stopped = stopped
         self.path = mailbox.path
+        """The actor's path in the actor tree."""
         self.tell: Callable[[M_contra], bool] = mailbox.put
         """`tell(message)` queues a message without waiting. It returns False and drops the message if the
         actor is stopped.

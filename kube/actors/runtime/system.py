@@ -44,9 +44,11 @@ class ActorSystem:
         causes: CauseFactory | None = None,
     ) -> None:
         self.clock: Clock = clock if clock is not None else SystemClock()
+        """The clock of all actors and their timers."""
         self.rng = self.chance = rng if rng is not None else SeededRandom.system()
         self.jitter = self.rng.fork("supervision")
         self.metrics = metrics if metrics is not None else Metrics()
+        """The metrics registry that all actors share."""
         self.causes = causes if causes is not None else CauseFactory()
         require_non_async_function("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else get_time_function_for_metrics(self.clock)
@@ -75,7 +77,9 @@ class ActorSystem:
         self.components = self._root.children
         """The supervisor of the top-level actors whose repeated failure stops the system."""
         self.spawn = self.components.spawn
+        """Starts a top-level actor without waiting. See `Context.spawn`."""
         self.start = self.components.start
+        """Starts a top-level actor and waits for its `on_start`. See `Context.start`."""
 
     def isolate_application(self) -> None:
         """Gives the actors of `spawn` and `start` a supervisor of their own, which never stops the system."""

@@ -28,6 +28,7 @@ class Rule:
         self.id = id_
         self.spec = spec
         self.hits = 0
+        """The number of requests and watches that the rule has affected."""
         self._removed = removed
         self._seen = 0
         self._rng = SeededRandom(spec.seed)

@@ -92,9 +92,13 @@ class PodProgram:
         self.launch = launch
         """The callbacks for launching the pod's process. They are not part of the public API and may change."""
         self.name = pod.name
+        """The pod's name."""
         self.namespace = pod.namespace
+        """The pod's namespace."""
         self.container = container.name
+        """The name of the container that the coroutine stands in for."""
         self.args: Sequence[str] = container.args
+        """The container's `args`, without its `command`."""
         self.environment = environment
         """The container's environment variables, plus those needed to reach the API server."""
         self._mounts = {mount.container_path: mount.host_path for mount in container.mounts}

@@ -334,8 +334,10 @@ class RowView:
 
     def __init__(self, columns: NodeColumns, rows: slice | Ints) -> None:
         self.columns = columns
+        """The state of all nodes, with one row per node."""
         self.rows = rows
         self.size = columns.size if isinstance(rows, slice) else len(rows)
+        """The number of rows to evaluate, which is the length of the array that a plugin returns."""
 
     @classmethod
     def for_all_nodes(cls, columns: NodeColumns) -> "RowView":
