@@ -1,6 +1,6 @@
 """The version of this package, and the Kubernetes versions that it implements."""
 
-VERSION = "0.5.0"
+VERSION = "0.6.0"
 
 KUBERNETES_MAJOR = "1"
 KUBERNETES_MINOR = "37"

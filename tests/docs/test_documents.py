@@ -116,7 +116,7 @@ def test_files_that_pages_name(tmp_path: Path) -> None:
 
 def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
     """Each command of a console block, with the lines that it should print."""
-    lines = block.text.splitlines()
+    lines = block.text.replace("\\\n", "").splitlines()
     starts = [number for number, line in enumerate(lines) if line.startswith("$ ")]
     for start_, end in zip(starts, [*starts[1:], len(lines)], strict=True):
         yield lines[start_][2:].split("  #")[0].rstrip(), lines[start_ + 1 : end]
