@@ -35,11 +35,11 @@ def read_manifests(
     Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
     """
     items = {
-        place: list(_iter_manifest_items(given, place, folder, mistake)) for place, given in manifests.items()
+        place: list(iter_manifest_items(given, place, folder, mistake)) for place, given in manifests.items()
     }
     for place, item in (each for found in items.values() for each in found):
         if item.tree.get("kind") == "CustomResourceDefinition":
-            register_crd_resources(table, [_decode_item(item, place, table, mistake)])
+            register_crd_resources(table, [decode_item(item, place, table, mistake)])
     groups = {row.group for row in (*table, *build_builtin_resource_table({"api/all": True}))}
     undefined: list[str] = []
     objects: dict[config_files.Path, ObjectPairs] = {}
@@ -50,12 +50,12 @@ def read_manifests(
             if "." in (group := version.rpartition("/")[0]) and group not in groups:
                 undefined.append(f"{kind} of {version}")
             else:
-                pairs.append((item.tree, _decode_item(item, place, table, mistake)))
+                pairs.append((item.tree, decode_item(item, place, table, mistake)))
         objects[whole] = tuple(pairs)
     return objects, undefined
 
 
-def _iter_manifest_items(
+def iter_manifest_items(
     given: Manifest, place: config_files.Path, folder: Path, mistake: FieldErrorFactory
 ) -> Iterator[tuple[config_files.Path, sources.ManifestItem]]:
     """Yields each object of the manifest with its field path in the scenario."""
@@ -82,7 +82,7 @@ def _iter_manifest_items(
         yield from ((inner, item) for item in found)
 
 
-def _decode_item(
+def decode_item(
     item: sources.ManifestItem, place: config_files.Path, table: ResourceTable, mistake: FieldErrorFactory
 ) -> Any:
     try:

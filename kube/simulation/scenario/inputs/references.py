@@ -59,9 +59,9 @@ def rename_objects(objects: Sequence[Any], number: int, table: ResourceTable) ->
     names = {(obj.kind, obj.metadata.name): f"{obj.metadata.name}-{number}" for obj in objects}
     made = []
     for obj in objects:
-        tree = _rewrite_references(parse_json(serializer.encode(obj)), "", names)
+        tree = rewrite_references(parse_json(serializer.encode(obj)), "", names)
         tree["metadata"]["name"] = names[obj.kind, obj.metadata.name]
-        for labels in _pod_label_and_selector_dicts(tree):
+        for labels in find_pod_labels_and_selectors(tree):
             labels[COPY_LABEL] = str(number)
         made.append(
             resource_for_kind(table, obj.api_version, obj.kind).objects.decode(serializer.encode(tree))
@@ -69,22 +69,22 @@ def rename_objects(objects: Sequence[Any], number: int, table: ResourceTable) ->
     return made
 
 
-def _rewrite_references(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
+def rewrite_references(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
     """Returns the field's value with all references rewritten to use the new names."""
     if isinstance(tree, list):
-        return [_rewrite_references(item, field, names) for item in tree]
+        return [rewrite_references(item, field, names) for item in tree]
     if not isinstance(tree, dict) or field in _FREE_FORM_MAPS:
         return tree
     kinds = {**_KIND_BY_NAME_FIELD, "name": _KIND_BY_REFERENCE_FIELD.get(field) or str(tree.get("kind"))}
     return {
         key: names.get((kinds.get(key, ""), value), value)
         if isinstance(value, str)
-        else _rewrite_references(value, key, names)
+        else rewrite_references(value, key, names)
         for key, value in tree.items()
     }
 
 
-def _pod_label_and_selector_dicts(tree: dict[str, Any]) -> list[dict[str, str]]:
+def find_pod_labels_and_selectors(tree: dict[str, Any]) -> list[dict[str, str]]:
     """Returns the object's pod label maps and pod selector maps, for the caller to modify."""
     kind, spec, found = tree["kind"], tree.get("spec") or {}, []
     if kind in _KINDS_WITH_SELECTOR and isinstance(spec.get("selector"), dict):
