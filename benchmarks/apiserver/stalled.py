@@ -19,7 +19,6 @@ DESCRIPTION = (
     "reading watcher gets every pod once, and so does a stalled one that begins to read at the end."
 )
 READERS = 3
-BAR_MEGABYTES = {1000: 250.0}
 
 
 def add_options(parser: Parser) -> None:
@@ -64,5 +63,4 @@ def run(report: Report, options: Namespace) -> None:
         name = f"{options.watchers:,} stalled watchers"
         report.row("peak memory without them", "MB", chart="Memory").samples.append(without)
         report.row(f"peak memory with {name}", "MB", chart="Memory").samples.append(beside)
-        bar = BAR_MEGABYTES.get(options.watchers)
-        report.row(f"added by {name}", "MB", bar=bar, chart="Memory").samples.append(beside - without)
+        report.row(f"added by {name}", "MB", chart="Memory").samples.append(beside - without)

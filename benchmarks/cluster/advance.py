@@ -38,7 +38,7 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     virtual = report.row("on virtual time", "s")
     loops = {"asyncio": asyncio.run, "uvloop": uvloop.run}
-    rows = {name: report.row(f"on {name}", "times", bar=2.0, chart="Beside virtual time") for name in loops}
+    rows = {name: report.row(f"on {name}", "times", chart="Beside virtual time") for name in loops}
     for _ in report.runs(options.runs):
         virtual.samples.append(run_virtually(hour(is_virtual=True)))
         for name, run_on_loop in loops.items():

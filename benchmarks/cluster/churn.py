@@ -65,5 +65,5 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     sizes = run_in_virtual_time(churn(report, options.minutes))
     report.timeline("Memory", "MB", 60, {"resident set": sizes})
-    report.row("the most at the end of a minute", "MB", bar=600).samples.append(max(sizes))
-    report.row("in the end", "MB", bar=600).samples.append(sizes[-1])
+    report.row("the most at the end of a minute", "MB").samples.append(max(sizes))
+    report.row("in the end", "MB").samples.append(sizes[-1])

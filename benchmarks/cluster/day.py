@@ -85,4 +85,4 @@ def run(report: Report, options: Namespace) -> None:
     report.row(f"after {WARM} hours", "MB").samples.append(sizes[WARM - 1])
     report.row(f"after {hours} hours", "MB").samples.append(sizes[-1])
     growth = (sizes[-1] / sizes[WARM - 1]) ** (1 / (hours - WARM)) - 1
-    report.row("growth", "%/hour", bar=1).samples.append(100 * growth)
+    report.row("growth", "%/hour").samples.append(100 * growth)

@@ -15,7 +15,6 @@ DESCRIPTION = (
     "measured. Checked: each node renewed its Lease until the end."
 )
 
-BARS = {3: 600.0, 100: 300.0}
 POSITIONAL = ("--runs",)
 
 
@@ -53,6 +52,6 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: Namespace) -> None:
     for nodes in options.nodes:
-        row = report.row(f"{nodes} nodes", "x real time", bar=BARS.get(nodes), better="more", chart="Speed")
+        row = report.row(f"{nodes} nodes", "x real time", better="more", chart="Speed")
         for _ in report.runs(options.runs, row.name):
             row.samples.append(run_virtually(idle(nodes, options.seconds)))

@@ -42,7 +42,6 @@ QUIET_SECONDS = 3.0
 
 LARGE_NODES = 5_000
 LARGE_PODS = 100_000
-LARGE_BAR = 1.2 * 1024
 STEPS = (0.25, 0.5, 1.0)
 """The fractions of the large cluster's pods at which its memory is measured."""
 PODS_PER_SECOND = 500
@@ -123,7 +122,7 @@ def run(report: Report, options: Namespace) -> None:
 
 def _measure_small(report: Report, runs: int) -> None:
     idle = report.row(f"{NODES} nodes, no pods", "MB")
-    busy = report.row(f"{NODES} nodes, {PODS:,} pods Running", "MB", bar=150)
+    busy = report.row(f"{NODES} nodes, {PODS:,} pods Running", "MB")
     for _ in report.runs(runs, busy.name):
         with kube_up("--nodes", str(NODES)) as process:
             idle.samples.append(process.statement()["all"])
@@ -141,8 +140,7 @@ def _measure_large(report: Report, fraction: float) -> None:
     sizes, parts = run_in_virtual_time(_grow(report, nodes, [round(pods * step) for step in STEPS]))
     before, last = 0, sizes[0]
     for running, size in sizes.items():
-        bar = LARGE_BAR if running == LARGE_PODS else None
-        report.row(f"{nodes:,} nodes, {running:,} pods Running", "MB", bar=bar).samples.append(size)
+        report.row(f"{nodes:,} nodes, {running:,} pods Running", "MB").samples.append(size)
         if running:
             grown = report.row(f"    each pod from {before:,} to {running:,}", "KB")
             grown.samples.append((size - last) * 1024 / (running - before))

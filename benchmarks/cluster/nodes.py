@@ -46,9 +46,9 @@ def add_options(parser: Parser) -> None:
 
 
 def run(report: Report, options: Namespace) -> None:
-    ready = report.row(f"{options.nodes:,} nodes until Ready", "s", bar=5)
-    share = report.row(f"{options.nodes:,} idle nodes", "% of a core", bar=10)
-    hour = report.row(f"an hour of {options.hour_nodes:,} idle nodes, processor time", "s", bar=60)
+    ready = report.row(f"{options.nodes:,} nodes until Ready", "s")
+    share = report.row(f"{options.nodes:,} idle nodes", "% of a core")
+    hour = report.row(f"an hour of {options.hour_nodes:,} idle nodes, processor time", "s")
     for _ in report.runs(options.runs):
         for row, sample in zip(
             (ready, share), run_as_kube_up(start_and_idle(options.nodes, options.seconds)), strict=True

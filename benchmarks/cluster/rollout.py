@@ -19,8 +19,6 @@ DESCRIPTION = (
 )
 
 POSITIONAL = ("--runs", "--replicas")
-BARS = {1000: 0.9, 5000: 5.0}
-"""Target times in seconds, by the number of replicas."""
 
 
 def deployment(replicas: int) -> Deployment:
@@ -88,7 +86,7 @@ def run(report: Report, options: Namespace) -> None:
         nodes = 10 if replicas <= 100 else max(100, replicas // 50)
         for loop in options.loops:
             name = f"{replicas} replicas, {nodes} nodes, {loop}"
-            row = report.row(name, "s", bar=BARS.get(replicas), chart="Until all pods run")
+            row = report.row(name, "s", chart="Until all pods run")
             used = report.row(f"{name}, processor time", "s", chart="Processor time")
             for _ in report.runs(options.runs, name):
                 gc.collect()

@@ -54,7 +54,7 @@ def run(report: Report, options: Namespace) -> None:
     gc.set_threshold(*GC_THRESHOLDS)
     with tempfile.TemporaryDirectory() as folder:
         for nodes in options.nodes:
-            row = report.row(f"{nodes} nodes, {nodes * 22:,} pods", "s", bar=60, chart="Processor time")
+            row = report.row(f"{nodes} nodes, {nodes * 22:,} pods", "s", chart="Processor time")
             path = Path(folder) / "scenario.yaml"
             path.write_text(SCENARIO.format(nodes=nodes, replicas=2 * nodes, rate=nodes / 3))
             for _ in report.runs(options.runs, row.name):

@@ -70,7 +70,7 @@ async def measure(report: Report, runs: int) -> None:
         await cluster.client.apply([*map(definition, range(50)), *map(application, "abcde")])
         await cluster.settled()
         snapshot = await cluster.snapshot()
-    rows = report.row("empty cluster", "ms"), report.row("copy", "ms"), report.row("copy / empty", "x", bar=2)
+    rows = report.row("empty cluster", "ms"), report.row("copy", "ms"), report.row("copy / empty", "x")
     await start(nodes=3)
     await start(snapshot=snapshot)
     for _ in report.runs(runs):

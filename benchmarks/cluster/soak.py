@@ -224,11 +224,6 @@ def run(report: Report, options: Namespace) -> None:
     half, last = uses[rounds // 2 - 1], uses[-1]
     for number, use in ((1, uses[0]), (rounds // 2, half), (rounds, last)):
         report.row(f"after round {number}", "MB").samples.append(use.megabytes)
-    for name, unit, bar in (
-        ("megabytes", "MB", 0.1),
-        ("descriptors", "", 0),
-        ("tasks", "", 0),
-        ("series", "", 1),
-    ):
+    for name, unit in (("megabytes", "MB"), ("descriptors", ""), ("tasks", ""), ("series", "")):
         growth = (getattr(last, name) - getattr(half, name)) / (rounds - rounds // 2)
-        report.row(f"growth of {name} in a round", unit, bar=bar).samples.append(growth)
+        report.row(f"growth of {name} in a round", unit).samples.append(growth)

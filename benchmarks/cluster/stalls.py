@@ -26,8 +26,6 @@ DESCRIPTION = (
 )
 
 POSITIONAL = ("--runs", "--cases")
-BAR = 20.0
-"""Milliseconds."""
 
 Measured = Callable[[], AbstractAsyncContextManager[None]]
 
@@ -219,6 +217,6 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: argparse.Namespace) -> None:
     for name in options.cases:
-        row = report.row(name, "ms", bar=BAR, chart="The longest turn")
+        row = report.row(name, "ms", chart="The longest turn")
         for _ in report.runs(options.runs, name):
             asyncio.run(CASES[name](partial(longest_turn, row.samples)))  # type: ignore[arg-type]  # it is a coroutine

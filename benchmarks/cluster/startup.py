@@ -82,13 +82,13 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     require_linux()
     rows = (
-        report.row("kube up to /readyz", "s", bar=1.0),
+        report.row("kube up to /readyz", "s"),
         report.row("kube up to /readyz, cpu", "s"),
-        report.row("Cluster(nodes=3) entered, asyncio", "ms", bar=100),
-        report.row("Cluster(nodes=3) left, asyncio", "ms", bar=100),
-        report.row("Cluster(nodes=3) entered, uvloop", "ms", bar=100),
-        report.row("Cluster(nodes=3) left, uvloop", "ms", bar=100),
-        report.row("import kube", "ms", bar=150),
+        report.row("Cluster(nodes=3) entered, asyncio", "ms"),
+        report.row("Cluster(nodes=3) left, asyncio", "ms"),
+        report.row("Cluster(nodes=3) entered, uvloop", "ms"),
+        report.row("Cluster(nodes=3) left, uvloop", "ms"),
+        report.row("import kube", "ms"),
         report.row("from kube import Cluster", "ms"),
         report.row("from kube import Cluster and the first cluster, cpu", "ms"),
         report.row("a fresh KubeServer with three pods, cpu", "ms"),

@@ -38,7 +38,7 @@ KUBE = str(Path(sys.executable).with_name("kube"))
 
 
 def add_options(parser: Parser) -> None:
-    parser.runs(1)
+    parser.runs(3)
     parser.option("--pods", 100, "number of pods")
 
 
@@ -52,7 +52,7 @@ def run(report: Report, options: Namespace) -> None:
         raise BenchmarkError("node/memory needs root, because it runs real containers")
     pods = options.pods
     idle = report.row("no pods, resident", "MB"), report.row("no pods, unshared", "MB")
-    busy = report.row(f"{pods} pods, resident", "MB", bar=75), report.row(f"{pods} pods, unshared", "MB")
+    busy = report.row(f"{pods} pods, resident", "MB"), report.row(f"{pods} pods, unshared", "MB")
     for _ in report.runs(options.runs):
         with joined_node() as (process, kubeconfig):
             for rows, count in ((idle, 0), (busy, pods)):

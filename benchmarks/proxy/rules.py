@@ -42,8 +42,8 @@ def run(report: Report, options: Namespace) -> None:
 
 
 async def _measure(report: Report, runs: int, services: int) -> None:
-    load = report.row(f"{services} services of 10 endpoints", "s", bar=0.5)
-    change = report.row("one change", "ms", bar=10)
+    load = report.row(f"{services} services of 10 endpoints", "s")
+    change = report.row("one change", "ms")
     objects = [(_service(number), _slice(number, 10)) for number in range(services)]
     with tempfile.TemporaryDirectory() as folder:
         machine = NodeLinuxNamespaces("bench", Path(folder))

@@ -62,8 +62,6 @@ class Workload(Struct, frozen=True, kw_only=True):
     """Additional controllers that the workload needs."""
     scheduler_config: Mapping[str, Any] | None = None
     """The profiles of a KubeSchedulerConfiguration, if not the default ones."""
-    target: int | None = None
-    """Pods per second at 5,000 nodes."""
 
 
 class Size(Struct, frozen=True):

@@ -37,7 +37,6 @@ class Steps(Struct, frozen=True, kw_only=True):
     namespaces: tuple[str, ...] = ()
     controllers: tuple[str, ...] = ()
     scheduler_config: None = None
-    target: None = None
 
 
 class WaitingPods:

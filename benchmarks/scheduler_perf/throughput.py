@@ -55,13 +55,10 @@ def _add_rows(report: Report, name: str, program: str | None, options: Namespace
     who = f"{name}, kube-scheduler" if program else name
     middles = []
     for nodes in options.nodes:
-        bar = workload.target if nodes == 5_000 and program is None else None
         size = Size(nodes, options.pods, options.replicas)
         profile = cProfile.Profile(time.process_time) if options.profile else None
         for loop in options.loops:
-            rate = report.row(
-                f"{who}, {nodes} nodes, {loop}", "/s", bar=bar, better="more", chart="Pods scheduled"
-            )
+            rate = report.row(f"{who}, {nodes} nodes, {loop}", "/s", better="more", chart="Pods scheduled")
             used = report.row(
                 f"{who}, {nodes} nodes, {loop}, processor time", "us", chart="Processor time for each pod"
             )

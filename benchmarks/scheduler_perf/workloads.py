@@ -50,19 +50,13 @@ AFFINITY: Final = (
 )
 
 WORKLOADS: Final[Mapping[str, Workload | Steps]] = {
-    "SchedulingBasic": Workload(
-        before=(Pods("pod-default", 1_000),), measured=Pods("pod-default", 10_000), target=4_000
-    ),
-    "SchedulingPodAntiAffinity": _in_two_namespaces(
-        "pod-with-pod-anti-affinity", 1_000, 2_000, room=0.4, target=700
-    ),
+    "SchedulingBasic": Workload(before=(Pods("pod-default", 1_000),), measured=Pods("pod-default", 10_000)),
+    "SchedulingPodAntiAffinity": _in_two_namespaces("pod-with-pod-anti-affinity", 1_000, 2_000, room=0.4),
     "SchedulingPodMatchingAntiAffinity": Workload(
         before=(Pods("pod-with-pod-anti-affinity", 1_000, "sched-0"),),
         measured=Pods("pod-with-pod-anti-affinity-label", 5_000, "sched-1"),
     ),
-    "SchedulingPodAffinity": _in_two_namespaces(
-        "pod-with-pod-affinity", 5_000, 5_000, zones=ONE_ZONE, target=700
-    ),
+    "SchedulingPodAffinity": _in_two_namespaces("pod-with-pod-affinity", 5_000, 5_000, zones=ONE_ZONE),
     "SchedulingPreferredPodAffinity": _in_two_namespaces("pod-with-preferred-pod-affinity", 5_000, 5_000),
     "SchedulingPreferredPodAntiAffinity": _in_two_namespaces(
         "pod-with-preferred-pod-anti-affinity", 5_000, 5_000
@@ -98,7 +92,6 @@ WORKLOADS: Final[Mapping[str, Workload | Steps]] = {
         before=(Pods("pod-default", 5_000),),
         measured=Pods("pod-with-topology-spreading", 5_000),
         zones=MOONS,
-        target=2_000,
     ),
     "PreferredTopologySpreading": Workload(
         before=(Pods("pod-default", 5_000),),
@@ -126,13 +119,11 @@ WORKLOADS: Final[Mapping[str, Workload | Steps]] = {
         churn=Churn(("pod-high-priority",), 0.2),
         measured=Pods("pod-default", 5_000),
         room=3,
-        target=1_500,
     ),
     "Unschedulable": Workload(
         before=(Pods("pod-default", 100),),
         churn=Churn(("pod-high-priority-large-cpu",), 0.2),
         measured=Pods("pod-default", 10_000),
-        target=1_500,
     ),
     "SchedulingWithMixedChurn": Workload(
         churn=Churn(
@@ -141,7 +132,6 @@ WORKLOADS: Final[Mapping[str, Workload | Steps]] = {
             recreates=True,
         ),
         measured=Pods("pod-default", 10_000),
-        target=1_500,
     ),
     "SchedulingWhileGated": Workload(
         before=(
