@@ -1,7 +1,8 @@
 """Measures how much CPU other processes use during a benchmark, which affects all wall-clock times."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -9,6 +10,20 @@ LIMIT = 0.15
 """The machine counts as busy if other processes use a larger fraction of its CPUs."""
 _LEAST_SECONDS = 0.2
 """Linux counts in ticks, so less CPU time than this may be a rounding error."""
+_CLUSTER_PROGRAMS = (
+    "containerd",
+    "coredns",
+    "docker-proxy",
+    "etcd",
+    "k3s",
+    "kube-apiserver",
+    "kube-controller",
+    "kube-proxy",
+    "kube-scheduler",
+    "kubelet",
+    "kwok",
+)
+"""How the process names of a Kubernetes cluster begin. Linux keeps 15 characters."""
 
 
 class Meter:
@@ -16,6 +31,12 @@ class Meter:
 
     def __init__(self) -> None:
         self._start = _read_seconds()
+        self._excluded: dict[int, float] = {}
+
+    def exclude(self, pids: Iterable[int]) -> None:
+        """From now on, these processes are part of what is measured."""
+        for pid in set(pids) - {os.getpid()}:
+            self._excluded.setdefault(pid, _read_process_seconds(pid))
 
     def share(self, orphan_seconds: float = 0.0) -> float | None:
         """Returns a value from 0 to 1, or None without Linux's /proc.
@@ -26,7 +47,44 @@ class Meter:
             return None
         total, others = (after - before for before, after in zip(self._start, end, strict=True))
         others -= orphan_seconds
+        others -= sum(max(_read_process_seconds(pid) - start, 0) for pid, start in self._excluded.items())
         return round(others / total, 3) if others > _LEAST_SECONDS else 0.0
+
+
+def find_cluster_processes(port: int) -> list[int]:
+    """Returns the processes of the cluster that serves a port of this machine, as far as /proc shows them.
+
+    `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
+    """
+    sockets = set()
+    for table in Path("/proc/net").glob("tcp*"):
+        for fields in map(str.split, table.read_text().splitlines()):
+            if fields[1].endswith(f":{port:04X}") and fields[3] == "0A":  # the state LISTEN
+                sockets.add(f"socket:[{fields[9]}]")
+    listeners = []
+    named = []
+    for folder in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # the process has ended, or is another user's
+            if (folder / "comm").read_text(errors="replace").startswith(_CLUSTER_PROGRAMS):
+                named.append(int(folder.name))
+            elif any(_read_link(each) in sockets for each in (folder / "fd").iterdir()):
+                listeners.append(int(folder.name))
+    return listeners or named
+
+
+def _read_link(path: Path) -> str:
+    try:
+        return str(path.readlink())
+    except FileNotFoundError:
+        return ""
+
+
+def _read_process_seconds(pid: int) -> float:
+    try:
+        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+    except OSError:
+        return 0.0
+    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
 def _read_seconds() -> tuple[float, float] | None:

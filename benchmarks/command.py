@@ -3,16 +3,15 @@
 import ast
 import json
 import os
-import shlex
 import shutil
 import signal
 import subprocess
 import sys
+import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple
 
 import click
 import msgspec
@@ -20,9 +19,10 @@ import msgspec
 from benchmarks import compare, page
 from benchmarks.harness import FAIL_IF_WORSE_HELP, STOP_SIGNALS, Parser, common_options
 from benchmarks.history import check_folder, find_last_two_runs, save, save_run
-from benchmarks.processes import directory
+from benchmarks.processes import SERVER_PYTHON, directory
 from benchmarks.results import Result, Row, as_markdown, as_text
-from benchmarks.turns import TURNS, Turn, merge_turns, needs_another_turn
+from benchmarks.sides import Side, choose_sides, join_up_options, split_program
+from benchmarks.turns import Turn, is_invalid, merge_turns, needs_another_turn
 from kube.cli.errors import CommandError, warn
 
 FOLDER = Path(__file__).parent
@@ -30,33 +30,38 @@ NO_VERDICT = 3
 """The exit status if something could not be checked, as in `kube shake` and `kube simulate`."""
 FORMER = {"scheduler_perf/scheduling_basic": ["scheduler_perf", "SchedulingBasic"]}
 """Maps benchmark names of earlier releases to the current arguments."""
-USAGE = """Usage: kube bench NAME [OPTIONS]
+FOR_USERS = ("run", "operator")
+FROM_WORKLOAD_FILES = ("run", "versus", "apiserver/create", "apiserver/get", "apiserver/custom")
+"""With --against, these keep this version's load generator, and only their server changes."""
+USAGE = """Usage: kube bench run FILE [OPTIONS]
+       kube bench operator --object FILE [OPTIONS] -- COMMAND...
        kube bench compare [BEFORE.json AFTER.json]
-       kube bench --list
+       kube bench NAME [OPTIONS]
 
-  Run a benchmark, or a whole group such as store. It prints a table, and
-  writes JSON and an HTML report to benchmarks/results in the working directory.
-  Every run keeps a file of its own there, in the folder history.
-  kube bench NAME --help shows its options and its method.
+  A benchmark prints a table, and writes JSON and an HTML report to
+  benchmarks/results. kube bench NAME --help shows its options and its method.
 
-  To compare the last two runs:            kube bench compare
-  To compare two versions of an operator:  kube bench operator --baseline OLD ... -- NEW
-  To compare schedulers:                   kube simulate --scheduler-config
+Measure:
+  your manifest       kube bench run deployment.yaml --count 100
+  a workload file     kube init benchmark DIR writes one to start from
+  a standard load     kube bench run pod-density|deployments|churn|crd-scale
+  another cluster     kube bench run FILE --kubeconfig ~/.kube/config
+  your operator       kube bench operator --object sample.yaml -- ./manager
 
-Benchmarks:"""
+Compare:
+  two clusters        kube bench run FILE --kubeconfig OLD --kubeconfig NEW
+  options of kube up  kube bench run FILE --up '' --up '--replicas 1'
+  two operators       kube bench operator --baseline OLD ... -- NEW
+  the last two runs   kube bench compare
+  schedulers          kube simulate --scheduler-config
 
-
-class Side(NamedTuple):
-    """One of two versions that run alternately."""
-
-    label: str
-    python: str
-    arguments: list[str]
+The project's own benchmarks (NAME can be a group such as store; --list prints
+all names):"""
 
 
 def main(arguments: list[str]) -> None:
     own, program = split_program(arguments)
-    options, rest = common_options().parse_known_args(own)
+    options, rest = common_options().parse_known_args(join_up_options(own))
     known = sources()
     if "--list" in rest or (not rest and options.output == "json"):
         click.echo(json.dumps(list(known)) if options.output == "json" else "\n".join(known))
@@ -80,12 +85,6 @@ def main(arguments: list[str]) -> None:
             run(name, list(chosen), own + program, options)
 
 
-def split_program(arguments: list[str]) -> tuple[list[str], list[str]]:
-    """From ``--`` on, the arguments are the command line of the user's program."""
-    end = arguments.index("--") if "--" in arguments else len(arguments)
-    return arguments[:end], arguments[end:]
-
-
 def sources() -> dict[str, str]:
     """Maps each benchmark's name to its source. Importing them all would take seconds, and some need extra packages."""
     paths = [*FOLDER.glob("*.py"), *sorted(FOLDER.glob("*/*.py"))]
@@ -98,6 +97,7 @@ def titles(known: dict[str, str]) -> str:
     return "\n".join(
         f"  {name:{width}}  {(ast.get_docstring(ast.parse(text)) or '').splitlines()[0]}"
         for name, text in known.items()
+        if name not in FOR_USERS
     )
 
 
@@ -115,13 +115,21 @@ def run(title: str, names: list[str], arguments: list[str], options: Namespace) 
             show(shown[-1], options.output)
         else:
             shown.append(run_once(name, arguments, options))
+        if name == "run":
+            title = shown[-1].benchmark
         click.echo(f"Wrote {save(options.results, f'{title}.html', page.page(title, shown))}", err=True)
+    outcomes = {check.outcome for result in shown for check in result.checks}
+    if "fails" in outcomes:
+        sys.exit(1)
     if options.fail_if_worse:
         fail_if_worse(pairs)
+    if "not checked" in outcomes or any(result.invalid for result in shown):
+        sys.exit(NO_VERDICT)
 
 
 def run_once(name: str, arguments: list[str], options: Namespace) -> Result:
     result = measure(sys.executable, name, arguments)
+    name = result.benchmark
     try:  # Saving comes first because printing fails on a closed pipe. If saving fails, the table is still printed.
         written = save_run(options.results, name, encoded(result))
     finally:
@@ -131,33 +139,6 @@ def run_once(name: str, arguments: list[str], options: Namespace) -> Result:
         written.append(save(options.results, f"{name}.svg", page.plot(result)))
     click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
     return result
-
-
-def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> tuple[Side, Side] | None:
-    """Returns the earlier and the later version, or None if nothing is compared. Raises UsageError."""
-    if options.baseline is None:
-        if options.against:
-            other = python_of(options.against)
-            return Side(other, other, arguments), Side(sys.executable, sys.executable, arguments)
-        if options.turns or options.fail_if_worse:
-            flag = "--turns" if options.turns else "--fail-if-worse"
-            raise click.UsageError(f"{flag} can only be used with --against or --baseline")
-        return None
-    if names != ["operator"] or options.against:
-        raise click.UsageError("--baseline can only be used with kube bench operator, and without --against")
-    own, program = split_program(arguments)
-    try:
-        baseline = shlex.split(options.baseline)
-    except ValueError as error:
-        raise click.UsageError(f"--baseline is not a command line: {error}") from None
-    if not baseline or not program[1:]:
-        raise click.UsageError(
-            "name both versions, as in: --baseline './old/manager --flag' -- ./manager --flag"
-        )
-    return (
-        Side(f"before: {shlex.join(baseline)}", sys.executable, [*own, "--", *baseline]),
-        Side(f"after: {shlex.join(program[1:])}", sys.executable, arguments),
-    )
 
 
 def compare_files(arguments: list[str], options: Namespace) -> None:
@@ -209,16 +190,6 @@ def fail_if_worse(pairs: list[tuple[Result, Result]]) -> None:
         sys.exit(1 if is_worse else NO_VERDICT)
 
 
-def python_of(folder: Path) -> str:
-    """Returns the interpreter of a virtual environment or checkout. Raises UsageError."""
-    for place in (".venv/bin", "bin", ".venv/Scripts", "Scripts"):
-        if found := shutil.which("python", path=folder.absolute() / place):
-            return found
-    raise click.UsageError(
-        f"{folder} is neither a virtual environment nor a checkout with a .venv (make install)"
-    )
-
-
 def measure(python: str, name: str, arguments: list[str]) -> Result:
     """Run a benchmark with the interpreter ``python``. Exits if the benchmark produces no result."""
     with directory() as folder:
@@ -231,7 +202,17 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
             ).parent
         path = os.pathsep.join(filter(None, [str(root), os.environ.get("PYTHONPATH")]))
         environment = os.environ | {"PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
-        command = [python, "-m", "benchmarks.worker", str(folder / "result"), name, *arguments]
+        is_server_only = python != sys.executable and name in FROM_WORKLOAD_FILES
+        if is_server_only:
+            environment[SERVER_PYTHON] = python
+        command = [
+            sys.executable if is_server_only else python,
+            "-m",
+            "benchmarks.worker",
+            str(folder / "result"),
+            name,
+            *arguments,
+        ]
         output = None if arguments == ["--help"] else sys.stderr
         with subprocess.Popen(command, env=environment, stdout=output) as worker, passing_signals_to(worker):
             code = worker.wait()
@@ -239,7 +220,10 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
             raise CommandError(f"{name} was ended by {signal.Signals(-code).name}")
         if code or not (folder / "result").exists():
             sys.exit(code)
-        return msgspec.json.decode((folder / "result").read_bytes(), type=Result)
+        result = msgspec.json.decode((folder / "result").read_bytes(), type=Result)
+    if is_server_only:
+        result.server["python"] = python
+    return result
 
 
 @contextmanager
@@ -260,22 +244,25 @@ def by_turns(name: str, sides: tuple[Side, Side], options: Namespace) -> tuple[R
 
     The completed turns are saved even if a later one fails or is interrupted.
     """
-    count = options.turns or (None if options.baseline else TURNS)
+    count = options.turns
+    began = time.monotonic()
     turns: list[Turn] = []
     try:
-        while len(turns) < count if count else needs_another_turn(turns):
+        while len(turns) < count if count else needs_another_turn(turns, time.monotonic() - began):
             runs = {}
             for side in (1, 0) if len(turns) % 2 else (0, 1):
                 click.echo(
                     f"Turn {len(turns) + 1}{f' of {count}' if count else ''}, {sides[side].label}", err=True
                 )
-                runs[side] = measure_side(name, sides[side], is_total_wanted=not options.baseline)
+                runs[side] = measure_side(name, sides[side], is_total_wanted=bool(options.against))
             turns.append((runs[0], runs[1]))
+            if is_invalid(turns[-1]):
+                break
     finally:
         if turns:
             before, after = merge_turns(turns)
-            written = save_run(options.results, name, encoded(before), suffix="-before")
-            written += save_run(options.results, name, encoded(after))
+            written = save_run(options.results, before.benchmark, encoded(before), suffix="-before")
+            written += save_run(options.results, after.benchmark, encoded(after))
             click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
     return before, after
 
@@ -283,14 +270,22 @@ def by_turns(name: str, sides: tuple[Side, Side], options: Namespace) -> tuple[R
 def measure_side(name: str, side: Side, *, is_total_wanted: bool) -> Result:
     began = sum(os.times()[2:4])
     result = measure(side.python, name, side.arguments)
+    result.invalid = [f"{side.label}: {why}" for why in result.invalid]
     if is_total_wanted:
         used = sum(os.times()[2:4]) - began
-        result.rows.append(Row("processor time of the whole run", "s", [used], chart="The whole run"))
+        result.rows.append(
+            Row("processor time of the whole run", "s", [used], chart="The whole run", is_detail=True)
+        )
     return result
 
 
 def show(result: Result, output: str) -> None:
-    click.echo(encoded(result) if output == "json" else as_text(result.table()))
+    if output == "json":
+        click.echo(encoded(result))
+    elif result.rows:
+        click.echo(as_text(result.table()))
+    for line in result.statements():
+        click.echo(line, err=output == "json")
     warn(result.notes)
 
 

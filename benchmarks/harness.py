@@ -26,6 +26,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from msgspec.structs import replace
+
 from benchmarks import busy
 from benchmarks.results import Result, Row, Timeline
 
@@ -43,6 +45,7 @@ class Report:
 
     def __init__(self, result: Result) -> None:
         self.result = result
+        self.meter = busy.Meter()
         self.orphan_seconds = 0.0
         """The CPU time of descendants that were killed with their parents. It is not the load of other programs."""
         self._began = time.monotonic()
@@ -161,8 +164,7 @@ def common_options(name: str = "") -> Parser:
         "--turns",
         type=positive,
         metavar="N",
-        help="alternating runs per side [5"
-        + (", and up to 15 with --baseline if a verdict needs them]" if name == "operator" else "]"),
+        help="alternating runs per side [5, and up to 40 if a verdict needs them]",
     )
     group.add_argument("--fail-if-worse", action="store_true", help=FAIL_IF_WORSE_HELP)
     return parser
@@ -221,14 +223,15 @@ def measure(name: str, arguments: list[str]) -> Result:
         packages=dict(_versions()),
         rows=[],
     )
-    meter, report = busy.Meter(), Report(result)
+    report = Report(result)
     try:
         module.run(report, options)
     finally:
         if sys.stderr.isatty():
             print(file=sys.stderr)
-    result.rows = [row for row in result.rows if row.samples]
-    result.machine["busy"] = meter.share(report.orphan_seconds)
+    result.rows = [replace(row, bar=None) for row in result.rows if row.samples]
+    result.checks = result.check_thresholds()
+    result.machine["busy"] = report.meter.share(report.orphan_seconds)
     result.notes += busy.warning(result.machine)
     return result
 

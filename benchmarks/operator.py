@@ -69,7 +69,7 @@ def add_options(parser: Parser) -> None:
     parser.option("--rate", None, "copies to create per second; by default as many as possible", type=amount)
     parser.option("--nodes", 3, "simulated nodes, with room for 110 pods each", type=count)
     parser.option("--timeout", 60, "seconds without progress after which the run fails", type=amount)
-    parser.runs(1)
+    parser.runs(3)
     parser.add_argument("command", nargs="*", metavar="COMMAND", help="the operator, after --")
 
 

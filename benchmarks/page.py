@@ -4,8 +4,9 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from html import escape
+from math import log10
 
-from benchmarks.results import Result, Row, Timeline, figure
+from benchmarks.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
 from kube.simulation.scenario.reporting import charts
 from kube.simulation.scenario.reporting.report_style import STYLE
 
@@ -24,7 +25,6 @@ header, main > figure { margin-bottom: 16px; }
 main + main { margin-top: 40px; }
 .bar { fill: var(--own); fill-opacity: 0.45; }
 .sample { fill: var(--own); }
-.target { stroke: var(--c1); stroke-width: 2; }
 svg .label { fill: var(--text); }
 .warning { color: var(--c1); }
 """
@@ -61,12 +61,16 @@ def plot(result: Result) -> str:
 def _section(result: Result) -> Iterator[str]:
     notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
     yield f"<header><h1>{escape(result.benchmark)}</h1><p>{_prose(result.description)}</p></header>"
+    if statements := "".join(f"<p>{escape(line)}</p>" for line in result.statements()):
+        yield f"<figure><h2>{'This run is invalid' if result.invalid else 'The run'}</h2>{statements}</figure>"
     headings, *lines = result.table()
     cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
     yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"
     yield '<section class="columns charts">'
     for timeline in sorted(result.timelines, key=lambda each: each.unit):
         yield _timeline(timeline, [each for each in result.timelines if each.unit == timeline.unit])
+    for title, curves in result.distributions.items():
+        yield _distribution(title, curves)
     for (title, unit), rows in _grouped(result).items():
         drawn, height = _bars(rows, unit, 0)
         better = {row.better for row in rows}
@@ -92,28 +96,65 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
     """Groups the rows by chart title and unit."""
     groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in result.rows:
-        groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
+        if row.chart != PERCENTILES:
+            groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
     return groups
 
 
 def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     """The timelines that are ``alike`` share their scales."""
     values = [series for each in alike for series in each.series.values()]
+    if timeline.is_stacked:
+        values = [list(map(sum, zip(*each.series.values(), strict=True))) for each in alike]
     scale = charts.ChartScale(
         seconds=timeline.period * max(map(len, values)),
         period=timeline.period,
         top=1.05 * max(map(max, values)) or 1.0,
         text=figure,
     )
-    drawn = charts.draw_line_chart(timeline.series, scale)
+    if timeline.is_stacked:
+        drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
+    else:
+        drawn = charts.draw_line_chart(timeline.series, scale)
     return (
         f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over time</p>{drawn}</figure>"
     )
 
 
+def _distribution(title: str, curves: dict[str, list[float]]) -> str:
+    """Draws latency by percentile. Each further nine gets the same width, so that the tail is visible."""
+    top = 1.05 * max(max(values, default=0) for values in curves.values()) or 1.0
+    scale = charts.ChartScale(seconds=3.05, period=1, top=top, text=figure)
+
+    def x(rank: float) -> float:
+        return round(scale.x_coordinate(-log10(1 - rank / 100)), 1)
+
+    shapes = [
+        f'<text class="time" x="{x(rank)}" y="{charts.HEIGHT - 6}">p{rank}</text>'
+        for rank in (50, 90, 99, 99.9)
+    ]
+    for tick in charts.compute_numeric_axis_ticks(top, 4):
+        y = scale.y_coordinate(tick)
+        shapes.append(f'<path class="grid" d="M{x(0)} {y:.1f}H{x(RANKS[-1])}"/>')
+        shapes.append(f'<text class="value" x="{x(0) - 6}" y="{y + 4:.1f}">{figure(tick)}</text>')
+    legend = ""
+    for side, values in curves.items():
+        colour = "l1" if side == "before" else "l0"
+        points = (
+            f"{x(rank)} {scale.y_coordinate(value):.1f}" for rank, value in zip(RANKS, values, strict=False)
+        )
+        shapes.append(f'<path class="line {colour}" d="M{"L".join(points)}"/>')
+        if side:
+            legend += f'<li class="{colour}">{escape(side)}</li>'
+    return (
+        f"<figure><h2>{escape(title)}</h2><p>milliseconds by percentile, in the last run</p><ul>{legend}</ul>"
+        f'<svg viewBox="0 0 {charts.WIDTH} {charts.HEIGHT}" role="img">{"".join(shapes)}</svg></figure>'
+    )
+
+
 def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
-    """Draws a bar per median, a dot per sample and a line per target, on one axis. Also returns the height."""
-    end = max(max(*row.samples, row.bar or 0, 0) for row in rows) or 1.0
+    """Draws a bar per median and a dot per sample, on one axis. Also returns the height."""
+    end = max(max(*row.samples, 0) for row in rows) or 1.0
     bottom = top + STEP * len(rows) + 4
 
     def x(value: float) -> float:
@@ -127,15 +168,11 @@ def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
     for number, row in enumerate(rows):
         y = top + STEP * number + 20
         dots = "".join(f'<circle class="sample" cx="{x(each)}" cy="{y + 6}" r="2"/>' for each in row.samples)
-        target = "" if row.bar is None else f'<path class="target" d="M{x(row.bar)} {y - 2}v16"/>'
         shapes.append(
             f'<g class="l{row.side}"><text class="label" x="{LEFT}" y="{y - 4}">{escape(row.name.strip())}</text>'
-            f'<rect class="bar" x="{LEFT}" y="{y}" width="{x(row.median) - LEFT:.1f}" height="12"/>{dots}{target}'
+            f'<rect class="bar" x="{LEFT}" y="{y}" width="{x(row.median) - LEFT:.1f}" height="12"/>{dots}'
             f'<text class="label value" x="{charts.WIDTH - 4}" y="{y + 10}">{figure(row.median)}</text></g>'
         )
-    legend = "bar: median, dots: runs" + (
-        ", red line: target" if any(row.bar is not None for row in rows) else ""
-    )
-    axis = f"{UNITS.get(unit, unit)} ({legend})"
+    axis = f"{UNITS.get(unit, unit)} (bar: median, dots: runs)"
     shapes.append(f'<text class="time" x="{x(end / 2)}" y="{bottom + 29}">{escape(axis)}</text>')
     return "\n".join(shapes), bottom + 36

@@ -13,7 +13,9 @@ from pathlib import Path
 
 from benchmarks.harness import BenchmarkError
 
-KUBE = (sys.executable, "-m", "kube.cli.main")
+SERVER_PYTHON = "KUBE_BENCH_SERVER_PYTHON"
+"""The environment variable with which --against runs only the server on another version."""
+KUBE = (os.environ.get(SERVER_PYTHON, sys.executable), "-m", "kube.cli.main")
 HAS_PROC = Path("/proc/self/stat").exists()
 
 

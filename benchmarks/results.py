@@ -6,10 +6,15 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta, Struct
 
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
+GENERATOR_CHART = "The load generator"
+PERCENTILES = "Percentiles"
+"""The chart of rows that the report draws as distributions instead of bars."""
+RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)
+"""The percentiles that describe a distribution."""
 
 
 class Row(Struct):
-    """One measurement. ``bar`` is the project's target; ``better`` says whether "less" or "more" meets it."""
+    """One measurement. ``bar`` is a target that a benchmark may show in its own summary. It is not saved."""
 
     name: str
     unit: str
@@ -44,6 +49,20 @@ class Timeline(Struct):
     period: float
     """Seconds."""
     series: dict[str, list[float]]
+    is_stacked: bool = False
+
+
+class Threshold(Struct):
+    """A user's limit for the median of a row."""
+
+    row: str
+    limit: float
+    is_minimum: bool
+
+
+class Check(Struct):
+    outcome: Literal["holds", "fails", "not checked"]
+    text: str
 
 
 class Result(Struct, kw_only=True):
@@ -58,19 +77,51 @@ class Result(Struct, kw_only=True):
     """Caveats about the figures."""
     summary: list[list[str]] = []
     """A table, including its header row, that is shown instead of the rows."""
+    server: dict[str, str] = {}
+    """The address and the version of the measured API server."""
+    distributions: dict[str, dict[str, list[Finite]]] = {}
+    """Milliseconds at each of ``RANKS``, by title and side. Outside of a comparison, the only side is ""."""
+    thresholds: list[Threshold] = []
+    checks: list[Check] = []
+    """The outcome of each threshold."""
+    invalid: list[str] = []
+    """The reasons why the run is invalid."""
+    alternation: str = ""
+    """An ID that two results share if they were measured by turns. Their samples are then pairs."""
+
+    @property
+    def server_name(self) -> str:
+        return ", ".join(self.server.values())
 
     def table(self) -> list[list[str]]:
         return self.summary or [
-            ["", "median", "min", "max", "unit", "target"],
+            ["", "median", "min", "max", "unit"],
             *(
-                [
-                    row.name,
-                    *map(figure, (row.median, min(row.samples), max(row.samples))),
-                    row.unit,
-                    row.target,
-                ]
+                [row.name, *map(figure, (row.median, min(row.samples), max(row.samples))), row.unit]
                 for row in self.rows
             ),
+        ]
+
+    def check_thresholds(self) -> list[Check]:
+        rows = {row.name: row for row in self.rows}
+        checks = []
+        for each in self.thresholds:
+            row = rows.get(each.row)
+            if row is None or self.invalid:
+                checks.append(Check("not checked", f"{each.row} has no valid measurement"))
+                continue
+            holds = row.median >= each.limit if each.is_minimum else row.median <= each.limit
+            limit = f"{'at least' if each.is_minimum else 'at most'} {with_unit(each.limit, row.unit)}"
+            text = f"{row.name} is {with_unit(row.median, row.unit)}, and must be {limit}"
+            checks.append(Check("holds" if holds else "fails", text))
+        return checks
+
+    def statements(self) -> list[str]:
+        """Returns the lines that stand beside the table: the server, the thresholds, and what is invalid."""
+        return [
+            *(f"Server {key}: {value}" for key, value in self.server.items()),
+            *(f"{each.outcome.capitalize()}: {each.text}" for each in self.checks),
+            *(f"Invalid: {why}" for why in self.invalid),
         ]
 
 

@@ -1,12 +1,15 @@
 """Decides how often two alternating versions run, and which of their runs are compared."""
 
+import secrets
+
 from msgspec.structs import replace
 
 from benchmarks import busy, compare
 from benchmarks.results import Result
 
-TURNS = 5
-MOST_TURNS = 15
+TURNS = compare.LOOKS[0]
+TIME_LIMIT = 900
+"""After this many seconds, the number of turns is not doubled again."""
 Turn = tuple[Result, Result]
 """One run of the earlier version, and one of the later version."""
 
@@ -14,22 +17,30 @@ Turn = tuple[Result, Result]
 def merge_turns(turns: list[Turn]) -> tuple[Result, Result]:
     """Returns a result for each version. Turns on a busy machine are left out if enough others remain."""
     quiet = _quiet(turns)
-    used = quiet if len(quiet) >= TURNS else turns
-    before, after = (compare.merged(list(runs)) for runs in zip(*used, strict=True))
+    used = quiet if len(quiet) >= TURNS and not is_invalid(turns[-1]) else turns
+    alternation = secrets.token_hex(8)
+    before, after = (
+        replace(compare.merged(list(runs)), alternation=alternation) for runs in zip(*used, strict=True)
+    )
     if len(used) < len(turns):
         note = f"The machine was busy in {len(turns) - len(used)} of {len(turns)} turns, which were left out."
         before, after = (replace(each, notes=[*each.notes, note]) for each in (before, after))
     return before, after
 
 
-def needs_another_turn(turns: list[Turn]) -> bool:
-    """Returns whether another turn could lead to a verdict, or confirm one."""
-    if not TURNS <= len(turns) < MOST_TURNS:
-        return len(turns) < TURNS
+def needs_another_turn(turns: list[Turn], seconds: float = 0.0) -> bool:
+    """Returns whether more turns could lead to a verdict. ``seconds`` is the time that the turns have taken."""
+    if len(turns) not in compare.LOOKS:
+        return True
+    if len(turns) == compare.LOOKS[-1] or seconds > TIME_LIMIT:
+        return False
     if 0 < len(_quiet(turns)) < TURNS:
         return True
-    changes = compare.compare_rows(*merge_turns(turns))
-    return any(each.needs_more_runs for each in changes if not each.after.is_detail)
+    return any(each.doubt == compare.SCATTER for each in compare.compare_rows(*merge_turns(turns)))
+
+
+def is_invalid(turn: Turn) -> bool:
+    return any(run.invalid for run in turn)
 
 
 def _quiet(turns: list[Turn]) -> list[Turn]:

@@ -89,12 +89,18 @@ def record(report: Report, side: int, measured: Measured) -> None:
     work, value, unit, processor, sample, note = measured
     name, better = f"{SIDES[side]}: {work}", "more" if unit == "1/s" else "less"
     chart = work.rpartition(", ")[0] or work
-    report.row(name, unit, better=better, chart=chart[0].upper() + chart[1:], side=side).samples.append(value)
+    report.row(
+        name, unit, better=better, chart=chart[0].upper() + chart[1:], side=side, is_detail=bool(side)
+    ).samples.append(value)
     if note:
         report.note(f"{SIDES[side]}: {note}.")
     if processor is not None:
         report.row(
-            f"{name}: CPU", "us", chart="The servers' processor time for each", side=side
+            f"{name}: CPU",
+            "us",
+            chart="The servers' processor time for each",
+            side=side,
+            is_detail=bool(side),
         ).samples.append(processor * 1e6)
     if sample is not None:
         replace(sample, server=None).add_costs_to(report, name, side)
@@ -108,7 +114,7 @@ def summarize(report: Report, works: list[Measured]) -> None:
         ours, theirs = (report.row(f"{side}: {work}", unit) for side in SIDES)
         pairs = zip(ours.samples, theirs.samples, strict=True)
         samples = [own / their if unit == "1/s" else their / own for own, their in pairs]
-        ratio = Row(work, "times", samples, 1, "more", "How many times as fast as Kubernetes")
+        ratio = Row(work, "times", samples, better="more", chart="How many times as fast as Kubernetes")
         values = [with_unit(row.median, unit) for row in (theirs, ours)]
         spread = f"{min(samples):.1f}-{max(samples):.1f}"
         busy = (

@@ -16,14 +16,15 @@ from benchmarks.apiserver.recording import Watcher, Watchers, whole_list
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
 from benchmarks.processes import processor_seconds
+from benchmarks.workload.plan import Plan
+from benchmarks.workload.preparation import NEW_CRD_SECONDS
+from benchmarks.workload.runner import start_run
 
 LISTS = 5
 _IDLE_SHARE = 0.15
 """A fraction of one core."""
 _IDLE_SECONDS = 0.5
 _PODS_PER_NODE = 10
-_NEW_CRD_SECONDS = 5.0
-"""Kubernetes delays each create by two seconds while a CRD is new, which lasts up to this long."""
 
 
 class Measured(NamedTuple):
@@ -167,14 +168,15 @@ def _protobuf(target: Target, count: int) -> Iterator[Measured]:
 
 
 def _custom_resources(target: Target, count: int) -> Iterator[Measured]:
-    group = "bench.example.com"
-    collection = custom.install(target, group)
-    time.sleep(_NEW_CRD_SECONDS)
-    for requests in custom.phases(target, group, collection, ["first"]).values():
-        target.send(requests, 1)
-    phases = custom.phases(target, group, collection, [f"database-{number}" for number in range(count)])
-    for verb, requests in phases.items():
-        yield _send(target, f"custom resources: {verb}", requests, 4)
+    plan = Plan(custom.FILE, count=count)
+    with start_run(plan, target) as running:
+        time.sleep(NEW_CRD_SECONDS)
+        custom.warm_up(running, 1)
+        for step in plan.steps:
+            wait_until_idle(target)
+            yield _rate(
+                f"custom resources: {step.name}, {step.connections} connections", running.measure(step).sample
+            )
 
 
 def _deployment(target: Target, replicas: int) -> Measured:

@@ -25,6 +25,15 @@ RECORD = 16_384
 """The maximum size of a TLS record, in bytes."""
 
 
+class RefusedError(BenchmarkError):
+    """An unsuccessful response. ``message`` is the server's own."""
+
+    def __init__(self, url: str, asked: str, status: int, message: str) -> None:
+        super().__init__(f"{url} answered {asked} with {status}: {message}")
+        self.status = status
+        self.message = message
+
+
 @dataclass(frozen=True)
 class Endpoint:
     """An API server, and the credentials for it."""
@@ -35,7 +44,7 @@ class Endpoint:
     server_name: str = ""
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> bytes:
-        """Returns the bytes to send. Call it before timing starts. With ``PROTOBUF``, the response is protobuf too."""
+        """Returns the bytes to send. ``body`` may already be JSON bytes. With ``PROTOBUF``, the response is protobuf too."""
         address = urlsplit(self.url)
         accept = PROTOBUF if content_type == PROTOBUF else JSON
         headers = [
@@ -44,7 +53,9 @@ class Endpoint:
             ("User-Agent", "kube-bench/1"),
             *self.headers,
         ]
-        content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()
+        content = b"" if body is None else body
+        if not isinstance(content, bytes):
+            content = json.dumps(body, separators=(",", ":")).encode()
         if content and content_type == PROTOBUF:
             from kube.api.protobuf import json_to_protobuf  # noqa: PLC0415  # older checkouts lack it
 
@@ -151,7 +162,7 @@ class Connection:
         said = b"".join(self.body).decode(errors="replace")
         if said.startswith("{"):
             said = json.loads(said).get("message", said)
-        raise BenchmarkError(f"{self._url} answered {asked} with {self.status}: {said[:500].strip()}")
+        raise RefusedError(self._url, asked, self.status, said[:500].strip())
 
     def broken(self, why: object) -> BenchmarkError:
         return BenchmarkError(f"the connection to {self._url} failed: {why}")

@@ -1,15 +1,19 @@
 """Creating pods over HTTPS."""
 
+import json
 from argparse import Namespace
+
+from msgspec.structs import replace
 
 from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report, count
+from benchmarks.workload.plan import FILES, Plan
+from benchmarks.workload.runner import start_run
 
 DESCRIPTION = (
     "Each connection sends its next request after the previous response. Requests go through authentication, RBAC and "
     "the default admission plugins. The pods name a scheduler that does not exist. Checked: every pod exists."
 )
-BARS = {1: 1500.0, 16: 2500.0, 64: 2500.0}
 WARM_UP = 200
 
 
@@ -25,15 +29,26 @@ def add_options(parser: Parser) -> None:
     add_pod_options(parser)
 
 
+def load_plan(size: int) -> Plan:
+    """Returns the steps create and get, for a pod that is padded to ``size`` bytes."""
+    plan = Plan(FILES / "pod-requests.yaml")
+    if size:
+        pod = plan.find_object("pod").tree
+        pod["metadata"]["annotations"] = {"pad": "x" * (size - len(json.dumps(pod)))}
+    return plan
+
+
 def run(report: Report, options: Namespace) -> None:
-    new_target = targets(options)
+    new_target = targets(options, report)
+    plan = load_plan(options.size)
+    create, _ = plan.steps
     for before in options.before:
         for connections in options.connections if before == options.before[0] else (16,):
             name = f"{connections} connections, {before} pods before"
             for _ in report.runs(options.runs, name):
-                with new_target() as target:
+                with new_target() as target, start_run(plan, target) as running:
                     there = max(before, min(WARM_UP, options.requests))
-                    target.fill("before", there)
-                    sample = target.send(target.creates("pod", options.requests), connections)
-                    sample.add_to(report, name, BARS.get(connections))
+                    running.measure(replace(create, count=there))
+                    step = replace(create, count=options.requests, connections=connections)
+                    running.measure(step).sample.add_to(report, name)
                     target.check_count(target.pods, there + options.requests)

@@ -1,15 +1,19 @@
 """Reading one pod over HTTPS."""
 
 from argparse import Namespace
+from collections import deque
 
+from msgspec.structs import replace
+
+from benchmarks.apiserver.create import load_plan
 from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
+from benchmarks.workload.runner import start_run
 
 DESCRIPTION = (
     "Each connection sends its next request after the previous response. Requests go through authentication and RBAC, "
     "and ask for the latest version. Checked: every response is 200 and complete."
 )
-BARS = {1: 3000.0, 64: 9000.0}
 
 
 def add_options(parser: Parser) -> None:
@@ -21,13 +25,16 @@ def add_options(parser: Parser) -> None:
 
 
 def run(report: Report, options: Namespace) -> None:
-    new_target = targets(options)
+    new_target = targets(options, report)
+    plan = load_plan(options.size)
+    create, get = plan.steps
     for before in options.before:
-        with new_target() as target:
+        with new_target() as target, start_run(plan, target) as running:
             report.progress(f"creating {before} pods")
-            target.fill("pod", before)
-            gets = [target.endpoint.request("GET", f"{target.pods}/pod-{before // 2}")] * options.requests
+            running.measure(replace(create, count=before))
+            running.copies["pod"] = deque([before // 2])
             for connections in options.connections:
                 name = f"{connections} connections, {before} pods"
                 for _ in report.runs(options.runs, name):
-                    target.send(gets, connections).add_to(report, name, BARS.get(connections))
+                    step = replace(get, count=options.requests, connections=connections)
+                    running.measure(step).sample.add_to(report, name)

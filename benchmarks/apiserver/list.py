@@ -10,7 +10,6 @@ DESCRIPTION = (
     "Timed from the request to the last byte, on an open connection, without compression, after one warm-up list. "
     "Checked: every response has all pods."
 )
-BARS = {1000: 10.0, 10_000: 80.0}
 
 
 def add_options(parser: Parser) -> None:
@@ -20,9 +19,9 @@ def add_options(parser: Parser) -> None:
 
 
 def run(report: Report, options: Namespace) -> None:
-    new_target = targets(options)
+    new_target = targets(options, report)
     for pods in options.before:
-        row = report.row(f"{pods} pods", "ms", bar=BARS.get(pods), chart="Until the last byte")
+        row = report.row(f"{pods} pods", "ms", chart="Until the last byte")
         with new_target() as target:
             report.progress(f"creating {pods} pods")
             target.fill("pod", pods)

@@ -11,13 +11,14 @@ from typing import Self
 from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
 from benchmarks.harness import BenchmarkError, Report
 from benchmarks.processes import processor_seconds
-from benchmarks.results import percentile
+from benchmarks.results import GENERATOR_CHART, percentile
 
 try:
     from kube.base.process import descriptors
 except ImportError:  # the module's location before release 0.5.0, for --against
     from kube.base import descriptors
 
+TIMER_RESOLUTION = 0.001
 BUSY = 0.85
 """A generator that uses more of a core than this may keep the server waiting."""
 BUSY_ALONE = 0.5
@@ -61,7 +62,9 @@ class Sample:
         if self.server is not None:
             row = report.row(f"{name}: CPU", "us", chart="The server's processor time for each", side=side)
             row.samples.append(self.server / self.count * 1e6)
-        row = report.row(f"{name}: generator", "% of a core", chart="The load generator", side=side)
+        row = report.row(
+            f"{name}: generator", "% of a core", chart=GENERATOR_CHART, side=side, is_detail=True
+        )
         row.samples.append(100 * self.generator)
         if self.dropped:
             report.note(f"The server ended {self.dropped} watches that fell behind in one run of '{name}'.")
@@ -77,6 +80,8 @@ class Generator:
         self._selector = selectors.DefaultSelector()
         self._connections: list[Connection] = []
         self.began = 0.0
+        self.idle = 0.0
+        """The seconds spent waiting for data, without the time by which a wait overran its timeout."""
 
     def __enter__(self) -> Self:
         descriptors.raise_open_file_limit()
@@ -101,7 +106,9 @@ class Generator:
 
     def poll(self, timeout: float) -> bool:
         """Handle the first data that arrives. Returns False on timeout."""
+        began = time.perf_counter()
         ready = self._selector.select(timeout)
+        self.idle += min(time.perf_counter() - began, timeout + TIMER_RESOLUTION)
         for key, _ in ready:
             key.data()
         return bool(ready)
@@ -141,6 +148,7 @@ class Caller:
         """When the current request was due."""
         self._generator, self._endpoint, self._on_answer = generator, endpoint, on_answer
         self._is_closed = False
+        self._is_waiting = False
         generator.add(self.connection, self._receive)
 
     def send(self, request: bytes, since: float) -> None:
@@ -148,15 +156,26 @@ class Caller:
             self.connection, self._is_closed = Connection(self._endpoint), False
             self._generator.add(self.connection, self._receive)
         self.since = since
+        self._is_waiting = True
         self.connection.send(request)
+
+    def close(self) -> None:
+        if not self._is_closed:
+            self._generator.remove(self.connection)
+            self._is_closed = True
 
     def _receive(self) -> None:
         if self.connection.status:  # no response is due, so the server's idle timeout has passed
-            self._generator.remove(self.connection)
-            self._is_closed = True
+            self.close()
             return
-        self.connection.receive()
-        if self.connection.status:
+        try:
+            self.connection.receive()
+        except BenchmarkError:
+            if self._is_waiting:
+                raise
+            self.close()  # the same, before the first request
+        if self.connection.status and self._is_waiting:
+            self._is_waiting = False
             self._on_answer(self)
 
 

@@ -7,7 +7,6 @@ import shutil
 import signal
 import ssl
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -111,7 +110,7 @@ def kube_up(cluster: Programs, *flags: str, loop: str = "uvloop", profile: str |
             f"cannot write {profile}: --profile takes a file in a folder that you can write to"
         )
     is_plain = loop == "uvloop" and profile is None
-    command = KUBE if is_plain else (sys.executable, "-m", "benchmarks.apiserver.serve", loop, profile or "")
+    command = KUBE if is_plain else (KUBE[0], "-m", "benchmarks.apiserver.serve", loop, profile or "")
     files = f"--kubeconfig={cluster.folder}/written", f"--token-auth-file={cluster.tokens}"
     cluster.start(*command, "up", f"--port={cluster.port}", *files, *flags)
     cluster.wait("/readyz")
@@ -123,8 +122,13 @@ def kube_up(cluster: Programs, *flags: str, loop: str = "uvloop", profile: str |
 
 
 def kube_up_with_nodes(cluster: Programs, nodes: int, profile: str | None = None) -> None:
-    """Start `kube up`, and wait until the nodes are Ready, which is when it writes its kubeconfig."""
+    """Start `kube up`, and wait until the nodes are Ready."""
     kube_up(cluster, f"--nodes={nodes}", profile=profile)
+    wait_for_nodes(cluster)
+
+
+def wait_for_nodes(cluster: Programs) -> None:
+    """`kube up` writes its kubeconfig when the nodes are Ready."""
     while not (cluster.folder / "written").exists():
         if cluster.started[-1].poll() is not None:
             cluster.wait("/readyz")  # raises the error with the log

@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
+from benchmarks import busy
 from benchmarks.apiserver.connection import Endpoint
 from benchmarks.apiserver.load import Sample, closed_loop
 from benchmarks.apiserver.servers import Programs, kube_up, programs
-from benchmarks.harness import BenchmarkError, Parser, count
+from benchmarks.harness import BenchmarkError, Parser, Report, count
 
 NAMESPACES = "/api/v1/namespaces"
 NO_SCHEDULER = "kube-bench-none"
@@ -81,7 +83,7 @@ class Target:
             raise BenchmarkError(f"{collection} has {found} objects, but {expected} were created")
 
 
-def add_target_options(parser: Parser) -> None:
+def add_kubeconfig_options(parser: Parser) -> None:
     other = parser.add_argument_group("another cluster").add_argument
     other(
         "--kubeconfig",
@@ -91,6 +93,10 @@ def add_target_options(parser: Parser) -> None:
     )
     other("--context", metavar="NAME", help="the context of the kubeconfig [its current one]")
     other("--yes", action="store_true", help="do not ask before loading a server on another machine")
+
+
+def add_target_options(parser: Parser) -> None:
+    add_kubeconfig_options(parser)
     own = parser.add_argument_group("the `kube up` that is started without --kubeconfig").add_argument
     own("--loop", choices=("asyncio", "uvloop"), help="its event loop [uvloop]")
     own("--replicas", type=int, choices=(1, 3, 5), help="number of store members [3]")
@@ -103,21 +109,43 @@ def add_pod_options(parser: Parser) -> None:
     add_target_options(parser)
 
 
-def targets(options: Namespace) -> Callable[[], AbstractContextManager[Target]]:
+def targets(options: Namespace, report: Report | None = None) -> Callable[[], AbstractContextManager[Target]]:
     """Returns a factory of empty namespaces. Prompts the user once if necessary. Raises BenchmarkError."""
+    endpoint = borrow_endpoint(options, report, own_flags=("loop", "replicas", "store", "profile"))
+    if endpoint is None:
+        return partial(_own, options, report)
+    return lambda: temporary_namespace(new_target(endpoint, pod_size=getattr(options, "size", 0)))
+
+
+def borrow_endpoint(
+    options: Namespace, report: Report | None, *, own_flags: tuple[str, ...]
+) -> Endpoint | None:
+    """Returns the server of --kubeconfig, if that is given. ``own_flags`` contradict it. Raises BenchmarkError."""
     is_own = options.kubeconfig is None
-    for flag in ("context", "yes") if is_own else ("loop", "replicas", "store", "profile"):
+    for flag in ("context", "yes") if is_own else own_flags:
         if getattr(options, flag):
             raise BenchmarkError(f"--{flag} can only be used {'with' if is_own else 'without'} --kubeconfig")
     if is_own:
-        return partial(_own, options)
-    from benchmarks.apiserver.kubeconfig import endpoint_of  # noqa: PLC0415  # older checkouts lack its imports
+        return None
+    from benchmarks.apiserver import kubeconfig  # noqa: PLC0415  # older checkouts lack its imports
 
-    return partial(_borrowed, endpoint_of(options.kubeconfig, options.context, ask=not options.yes), options)
+    endpoint = kubeconfig.endpoint_of(options.kubeconfig, options.context, ask=not options.yes)
+    if report is not None:
+        url = urlsplit(endpoint.url)
+        record_server(report, endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}")
+        if kubeconfig.is_loopback(endpoint.url):
+            report.meter.exclude(busy.find_cluster_processes(url.port or 443))
+    return endpoint
 
 
-def _new_target(endpoint: Endpoint, options: Namespace, pids: tuple[int, ...] = ()) -> Target:
-    return Target(endpoint, f"kube-bench-{secrets.token_hex(4)}", pids, pod_size=getattr(options, "size", 0))
+def record_server(report: Report, endpoint: Endpoint, address: str) -> None:
+    found = endpoint.call("GET", "/version", allowed=403)
+    version = found.get("gitVersion") if isinstance(found, dict) else None
+    report.result.server = {"address": address, "version": version or "unknown"}
+
+
+def new_target(endpoint: Endpoint, pids: tuple[int, ...] = (), pod_size: int = 0) -> Target:
+    return Target(endpoint, f"kube-bench-{secrets.token_hex(4)}", pids, pod_size=pod_size)
 
 
 def permit_user(cluster: Programs) -> None:
@@ -133,20 +161,22 @@ def permit_user(cluster: Programs) -> None:
 
 
 @contextmanager
-def _own(options: Namespace) -> Iterator[Target]:
+def _own(options: Namespace, report: Report | None) -> Iterator[Target]:
     """The load comes from an ordinary user, so that it exercises RBAC and API Priority and Fairness."""
     store = f"--store={options.store}" if options.store else f"--replicas={options.replicas or 3}"
     with programs() as cluster:
         kube_up(cluster, "--nodes=0", store, loop=options.loop or "uvloop", profile=options.profile)
         permit_user(cluster)
-        target = _new_target(cluster.user, options, cluster.pids)
+        if report is not None:
+            record_server(report, cluster.user, "kube up")
+        target = new_target(cluster.user, cluster.pids, getattr(options, "size", 0))
         target.create_namespace()
         yield target
 
 
 @contextmanager
-def _borrowed(endpoint: Endpoint, options: Namespace) -> Iterator[Target]:
-    target = _new_target(endpoint, options)
+def temporary_namespace(target: Target) -> Iterator[Target]:
+    endpoint = target.endpoint
     endpoint.call("POST", f"{NAMESPACES}?dryRun=All", {"metadata": {"name": target.namespace}})
     with removed_afterwards(endpoint, f"{NAMESPACES}/{target.namespace}"):
         target.create_namespace()

@@ -12,8 +12,6 @@ DESCRIPTION = (
     "each time after the last watch has the event. Then pods are created as fast as possible. Checked: every watch "
     "receives one event per write."
 )
-BAR_DELIVERIES = {1000: 100_000.0}
-BAR_CREATES = {1000: 500.0}
 
 
 def add_options(parser: Parser) -> None:
@@ -26,7 +24,7 @@ def add_options(parser: Parser) -> None:
 
 
 def run(report: Report, options: Namespace) -> None:
-    new_target = targets(options)
+    new_target = targets(options, report)
     for streams in options.streams:
         name = f"{streams} streams"
         for _ in report.runs(options.runs, name):
@@ -37,11 +35,8 @@ def run(report: Report, options: Namespace) -> None:
                 )
                 watchers.single_writes(options.patches).add_to(report, f"{name}: single writes")
                 sample, created = watchers.burst(options.requests, options.connections)
-            for what, rate, bars in (
-                ("deliveries", sample.rate, BAR_DELIVERIES),
-                ("creates", created, BAR_CREATES),
-            ):
+            for what, rate in (("deliveries", sample.rate), ("creates", created)):
                 chart = f"{what.capitalize()} in a burst"
-                row = report.row(f"{name}: {what}", "1/s", bar=bars.get(streams), better="more", chart=chart)
+                row = report.row(f"{name}: {what}", "1/s", better="more", chart=chart)
                 row.samples.append(rate)
             sample.add_costs_to(report, f"{name}: deliveries")

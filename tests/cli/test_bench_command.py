@@ -114,16 +114,19 @@ def test_the_rows_of_a_chart_share_its_scale():
 @pytest.mark.parametrize(
     ("after", "better", "verdict"),
     [
-        ([12.0, 12.1, 11.9, 12.3, 12.2], "less", "worse"),
-        ([12.0, 12.1, 11.9, 12.3, 12.2], "more", "better"),
-        ([8.0, 8.1, 7.9, 8.3], "less", "better"),
-        ([8.0, 14.0, 12.0, 9.0, 13.0], "less", "noise"),
+        ([12.0, 12.1, 11.9, 12.3, 11.8], "less", "worse"),
+        ([12.0, 12.1, 11.9, 12.3, 11.8], "more", "better"),
+        ([8.0, 8.1, 7.9, 8.2, 7.9], "less", "better"),
+        ([8.0, 14.0, 12.0, 9.0, 13.0], "less", "no verdict"),
         ([10.21, 10.22, 10.23, 10.24, 10.25], "less", "noise"),
         ([20.0], "less", "too few runs"),
     ],
 )
 def test_compare_tells_a_change_from_noise(after, better, verdict, capsys):
-    files = saved("a", Row("x", "ms", QUIET, better=better)), saved("b", Row("x", "ms", after, better=better))
+    files = [
+        saved(name, Row("x", "ms", samples, better=better), alternation="1")
+        for name, samples in (("a", QUIET), ("b", after))
+    ]
     command.main(["compare", *files])
     assert capsys.readouterr().out.endswith(f" {verdict}\n")
 
@@ -139,7 +142,7 @@ def test_compare_gives_no_verdict_on_wall_times_of_a_busy_machine(machine):
 
     turns = [result(1, each) for each in (machine, *[{"busy": 0.0}] * 4)]
     for before in (turns[0], compare.merged(turns)):
-        compared = compare.compare(before, result(0.6, {"busy": 0.0}))
+        compared = compare.compare(before, result(0.2, {"busy": 0.0}))
         assert [line[-1] for line in compared.summary[1:]] == [
             "machine busy",
             "machine busy",
@@ -168,7 +171,17 @@ EXAMPLE = Path(__file__).parents[2] / "examples" / "operator"
 def operator_arguments(*more):
     site = {"apiVersion": "example.com/v1", "kind": "Site", "metadata": {"name": "s"}, "spec": {"pages": 2}}
     Path("site.json").write_text(json.dumps(site))
-    return ["--setup", str(EXAMPLE / "crd.yaml"), "--object", "site.json", "--count", "5", *more]
+    return [
+        "--setup",
+        str(EXAMPLE / "crd.yaml"),
+        "--object",
+        "site.json",
+        "--count",
+        "5",
+        "--runs",
+        "1",
+        *more,
+    ]
 
 
 @LINUX

@@ -16,7 +16,7 @@ from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, operator_argumen
 from tests.e2e.harness import kube
 
 RESULTS = Path("benchmarks/results")
-SLOWER = [2 * each for each in QUIET]
+SLOWER = [4 * each for each in QUIET]
 OPERATORS = ["operator", "--object", "o.yaml", "--baseline", "'./old one' -v", "--", "./new"]
 
 
@@ -89,7 +89,7 @@ def test_compare_takes_the_last_two_runs_of_the_latest_benchmark(capsys):
 
 def test_two_operators_alternate_and_share_one_report(measured):
     command.main(["--turns", "3", *OPERATORS])
-    old, new = (["--object", "o.yaml", "--", *each] for each in (["./old one", "-v"], ["./new"]))
+    old, new = (["--runs=1", "--object", "o.yaml", "--", *each] for each in (["./old one", "-v"], ["./new"]))
     assert measured == [old, new, new, old, old, new]
     assert history() == [[1, 4, 5], [2, 3, 6]]
     assert all(f"x, {side}" in (RESULTS / "operator.html").read_text() for side in ("before", "after"))
@@ -119,12 +119,14 @@ def test_a_comparison_needs_two_versions(arguments, message):
     ("rows", "fields", "status", "message"),
     [
         ([Row("x", "ms", QUIET)], {}, 0, ""),
-        ([Row("x", "ms", [each / 2 for each in QUIET])], {}, 0, ""),
-        ([Row("x", "ms", SLOWER, is_detail=True)], {}, 0, ""),
+        ([Row("x", "ms", [each / 4 for each in QUIET])], {}, 0, ""),
+        ([Row("x", "ms", QUIET), Row("y", "ms", SLOWER, is_detail=True)], {}, 0, ""),
+        ([Row("x", "ms", SLOWER, is_detail=True)], {}, 3, "no result is on both sides"),
+        ([Row("x", "ms", [2 * each for each in QUIET])], {}, 3, "x (drift could explain the change)"),
         ([Row("x", "ms", SLOWER)], {}, 1, "Worse in b: x"),
         ([Row("x", "ms", SLOWER), Row("y", "ms", QUIET)], {}, 1, "No verdict in b: y"),
         ([Row("x", "ms", [10.0])], {}, 3, "x (too few runs)"),
-        ([Row("x", "ms", [8.0, 14.0, 12.0, 9.0, 13.0])], {}, 3, "x (its runs vary too much)"),
+        ([Row("x", "ms", [8.0, 15.0, 12.0, 9.0, 14.0])], {}, 3, "x (its runs vary too much)"),
         ([Row("x", "ms", QUIET)], {"machine": {"busy": 0.5}}, 3, "x (machine busy)"),
         ([Row("x", "ms", QUIET), Row("y", "ms", QUIET)], {}, 3, "y (only one result has it)"),
         ([Row("x", "ms", QUIET)], {"settings": {"count": 2}}, 3, "the options differ in count"),
@@ -148,9 +150,9 @@ def test_a_request_that_a_run_did_not_make_counts_as_zero():
     ("after", "busy", "count", "verdict"),
     [
         (QUIET, [0], 5, "noise"),
-        (SLOWER, [0], 7, "worse"),
-        ([5.0, 20.0, 20.0, 5.0, 20.0], [0], 15, "noise"),
-        (QUIET, [0.5, 0, 0], 8, "noise"),
+        (SLOWER, [0], 5, "worse"),
+        ([5.0, 20.0, 20.0, 5.0, 20.0], [0], 40, "no verdict"),
+        (QUIET, [0.5, 0, 0], 10, "noise"),
         (QUIET, [0.5], 5, "machine busy"),
     ],
 )
@@ -199,4 +201,4 @@ def test_a_result_in_the_format_of_the_first_release_can_be_compared(capsys):
     first = {"benchmark": "b", "settings": {}, "machine": {"load": [0, 0, 0]}, "packages": {}, "rows": [row]}
     Path("a").write_text(json.dumps(first))
     assert exit_status("compare", "a", saved("b", Row("x", "ms", SLOWER)), "--fail-if-worse") == 1
-    assert "+100.0 %" in capsys.readouterr().out
+    assert "+300.0 %" in capsys.readouterr().out

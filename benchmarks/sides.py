@@ -1,0 +1,138 @@
+"""Reads from the command line which two versions or clusters alternate."""
+
+import shlex
+import shutil
+import sys
+from argparse import Namespace
+from pathlib import Path
+from typing import NamedTuple
+
+import click
+
+from benchmarks.harness import BenchmarkError, Parser
+from kube.cli.errors import CommandError
+
+
+class Side(NamedTuple):
+    """One of two versions that run alternately."""
+
+    label: str
+    python: str
+    arguments: list[str]
+
+
+def split_program(arguments: list[str]) -> tuple[list[str], list[str]]:
+    """From ``--`` on, the arguments are the command line of the user's program."""
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    return arguments[:end], arguments[end:]
+
+
+def join_up_options(arguments: list[str]) -> list[str]:
+    """Joins --up with its value, which argparse would otherwise take for an option."""
+    words = iter(arguments)
+    return [f"--up={next(words, '')}" if word == "--up" else word for word in words]
+
+
+def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> tuple[Side, Side] | None:
+    """Returns the earlier and the later version, or None if nothing is compared. Raises UsageError."""
+    if names in (["run"], ["operator"]):
+        arguments = ["--runs=1", *arguments]  # the turns repeat them
+    if names == ["run"] and options.baseline is None:
+        if options.against and any(word.startswith("--kubeconfig") for word in arguments):
+            raise click.UsageError(
+                "--against starts clusters of its own, so it can't be used with --kubeconfig"
+            )
+        if sides := _choose_clusters(arguments):
+            if options.against:
+                raise click.UsageError("--against can't be used with two sets of --up options")
+            return sides
+    if options.baseline is None:
+        if options.against:
+            other = python_of(options.against)
+            return Side(other, other, arguments), Side(sys.executable, sys.executable, arguments)
+        if options.turns or options.fail_if_worse:
+            flag = "--turns" if options.turns else "--fail-if-worse"
+            raise click.UsageError(
+                f"{flag} can only be used with --against or --baseline, or with two clusters"
+            )
+        return None
+    if names != ["operator"] or options.against:
+        raise click.UsageError("--baseline can only be used with kube bench operator, and without --against")
+    own, program = split_program(arguments)
+    try:
+        baseline = shlex.split(options.baseline)
+    except ValueError as error:
+        raise click.UsageError(f"--baseline is not a command line: {error}") from None
+    if not baseline or not program[1:]:
+        raise click.UsageError(
+            "name both versions, as in: --baseline './old/manager --flag' -- ./manager --flag"
+        )
+    return (
+        Side(f"before: {shlex.join(baseline)}", sys.executable, [*own, "--", *baseline]),
+        Side(f"after: {shlex.join(program[1:])}", sys.executable, arguments),
+    )
+
+
+def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
+    """Returns the clusters of `kube bench run` in the order of their options, if there are two."""
+    parser = Parser(prog="kube bench run", add_help=False, allow_abbrev=False)
+    for name in ("up", "kubeconfig", "context"):
+        parser.add_argument(
+            f"--{name}",
+            dest="given",
+            action="append",
+            default=[],
+            type=lambda value, name=name: (name, value),
+        )
+    parser.add_argument("--nodes")
+    parser.add_argument("--yes", action="store_true")
+    options, shared = parser.parse_known_args(arguments)
+    clusters = [{name: value} for name, value in options.given if name != "context"]
+    contexts = [value for name, value in options.given if name == "context"]
+    if len(clusters) < 2 and len(contexts) < 2:
+        return None
+    if len(clusters) == 1:
+        clusters.append(dict(clusters[0]))
+    borrowed = [each for each in clusters if "kubeconfig" in each]
+    if len(clusters) != 2 or len(contexts) not in (0, len(borrowed)):
+        raise click.UsageError(
+            "name two clusters with --up or --kubeconfig, and a --context for each kubeconfig or for none"
+        )
+    if options.nodes and len(borrowed) == 2:
+        raise click.UsageError("--nodes can only be used without --kubeconfig")
+    for cluster, context in zip(borrowed, contexts, strict=False):
+        cluster["context"] = context
+    sides = []
+    for label, cluster in zip(("before", "after"), clusters, strict=True):
+        flags = []
+        title = f"{label} ({' '.join(f'--{name} {shlex.quote(value)}' for name, value in cluster.items())})"
+        if "kubeconfig" in cluster:
+            _confirm_once(cluster, ask=not options.yes)
+            flags.append("--yes")
+        elif options.nodes:
+            flags.append(f"--nodes={options.nodes}")
+        flags += [f"--{name}={value}" for name, value in cluster.items()]
+        sides.append(Side(title, sys.executable, shared + flags))
+    return sides[0], sides[1]
+
+
+def _confirm_once(cluster: dict[str, str], *, ask: bool) -> None:
+    """Also pins the context, so that `kubectl config use-context` can't send later turns to an unconfirmed server."""
+    from benchmarks.apiserver import kubeconfig  # noqa: PLC0415  # slow to import
+
+    path = Path(cluster["kubeconfig"])
+    try:
+        kubeconfig.endpoint_of(path, cluster.get("context"), ask=ask)
+    except BenchmarkError as error:
+        raise CommandError(str(error)) from None
+    cluster.setdefault("context", kubeconfig.load(path).current_context)
+
+
+def python_of(folder: Path) -> str:
+    """Returns the interpreter of a virtual environment or checkout. Raises UsageError."""
+    for place in (".venv/bin", "bin", ".venv/Scripts", "Scripts"):
+        if found := shutil.which("python", path=folder.absolute() / place):
+            return found
+    raise click.UsageError(
+        f"{folder} is neither a virtual environment nor a checkout with a .venv (make install)"
+    )

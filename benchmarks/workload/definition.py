@@ -1,0 +1,133 @@
+"""The schema of a workload file. docs/guides/benchmarking.md describes the fields. Does no I/O."""
+
+import itertools
+import re
+from collections.abc import Iterator
+from math import inf
+from typing import Annotated, Any, Literal
+
+from msgspec import Meta, Struct, field
+
+from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.names import name_is_dns_label
+from kube.base.chance import SeededRandom
+from kube.kubelet.simulated.cluster_script import ClusterScript
+from kube.simulation.scenario.inputs.arrivals import generate_arrivals
+from kube.simulation.scenario.inputs.definition import Arrivals, Count, Manifest
+from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds
+
+ACTIONS = ("create", "patch", "scale", "churn", "delete", "get")
+
+
+class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    name: str
+    manifest: Manifest
+    count: Count = 1
+    until: str = ""
+    watch: bool = True
+
+    def __post_init__(self) -> None:
+        for problem in name_is_dns_label(self.name):
+            raise FieldError("name", problem)
+        if self.until and not self.watch:
+            raise FieldError("until", "it can't be checked with watch: false")
+
+
+class Readers(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    get: RatePerSecond | None = None
+    list: RatePerSecond | None = None
+
+
+class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    name: str = ""
+    create: str = ""
+    patch: str = ""
+    scale: str = ""
+    churn: str = ""
+    delete: str = ""
+    get: str = ""
+    object: str = ""
+    body: dict[str, Any] | None = field(name="with", default=None)
+    type: Literal["strategic", "merge", "apply"] | None = None
+    subresource: Literal["status"] | None = None
+    replicas: Annotated[int, Meta(ge=0, le=1_000_000)] | None = None
+    count: Count | str | None = None
+    rate: RatePerSecond | None = None
+    arrivals: Arrivals | None = None
+    duration: Seconds | None = None
+    connections: Annotated[int, Meta(ge=1, le=10_000)] | None = None
+    watchers: Annotated[int, Meta(ge=0, le=10_000)] = 0
+    readers: Readers = Readers()
+    timeout: Seconds = Seconds(60)
+
+    def __post_init__(self) -> None:
+        if sum(bool(getattr(self, name)) for name in ACTIONS) != 1:
+            raise ValueError(f"a step has exactly one of {', '.join(ACTIONS)}, with the name of a workload")
+        if bool(self.scale) != (self.replicas is not None):
+            raise FieldError("replicas", "scale and replicas are given together")
+        if bool(self.patch) != bool(self.body):
+            raise FieldError("with", "patch names the workload and with holds the patch, so give both")
+        for name in ("type", "subresource"):
+            if getattr(self, name) and not self.patch:
+                raise FieldError(name, "only a step with patch has this field")
+        if isinstance(self.count, str) and not re.fullmatch(r"[1-9][0-9]{0,8} ?%", self.count):
+            raise FieldError("count", "a number such as 100, or a share such as 20%, is expected")
+        if self.rate and self.arrivals:
+            raise FieldError("rate", "give either rate or arrivals")
+        if self.arrivals and self.arrivals.trace:
+            raise FieldError("arrivals", "only scenarios read traces: use poisson or burst", "trace")
+        if self.duration is not None and (self.count or not self.is_paced):
+            raise FieldError("duration", "it needs rate or arrivals, and replaces count")
+        for name in ("duration", "timeout"):
+            if getattr(self, name) == 0:
+                raise FieldError(name, "it must be longer than 0 s")
+
+    @property
+    def action(self) -> str:
+        return next(name for name in ACTIONS if getattr(self, name))
+
+    @property
+    def workload(self) -> str:
+        return getattr(self, self.action)
+
+    @property
+    def is_paced(self) -> bool:
+        return bool(self.rate or self.arrivals)
+
+    @property
+    def is_closed_loop(self) -> bool:
+        return bool(self.connections) and not self.is_paced
+
+    @property
+    def has_last_arrival(self) -> bool:
+        given = self.arrivals
+        return bool(self.duration or (given and (given.until or (given.burst and not given.every))))
+
+    def arrival_times(self, seed: int) -> Iterator[float]:
+        """Yields seconds since the start of the step, without regard to ``count``."""
+        end = self.duration or inf
+        if self.arrivals:
+            batches = generate_arrivals(self.arrivals, (), end, SeededRandom(seed))
+            return (batch.at for batch in batches for _ in range(batch.count))
+        times = (number / (self.rate or inf) for number in itertools.count())
+        return itertools.takewhile(lambda at: at < end, times)
+
+
+class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    row: str
+    step: str = ""
+    max: Seconds | None = None
+    min: RatePerSecond | None = None
+
+    def __post_init__(self) -> None:
+        if (self.max is None) == (self.min is None):
+            raise ValueError("it needs either max, for a time, or min, for a rate")
+
+
+class WorkloadFile(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    description: str = ""
+    seed: int = 1
+    setup: Manifest | None = None
+    workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)]
+    steps: tuple[Step, ...] = ()
+    expect: tuple[Expectation, ...] = ()

@@ -1,0 +1,379 @@
+"""Runs the steps of a plan: sends each request when it is due, and waits until the cluster has done the work."""
+
+import itertools
+import sys
+import time
+from array import array
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from math import inf
+from urllib.parse import quote
+
+import msgspec
+
+from benchmarks.apiserver.load import BUSY, BUSY_ALONE, Generator
+from benchmarks.apiserver.target import Target
+from benchmarks.harness import BenchmarkError
+from benchmarks.workload.definition import Step
+from benchmarks.workload.monitor import OverloadDetector, PodTimeline
+from benchmarks.workload.observer import Observer, Operation, Tracked
+from benchmarks.workload.plan import Plan
+from benchmarks.workload.pods import PHASES, PodList
+from benchmarks.workload.preparation import Preparation, Template, removing_cluster_objects
+from benchmarks.workload.rows import COPY_GONE, COPY_READY, WATCH_LAG, Measurement
+from benchmarks.workload.streams import Call, Pool, decode_object
+from benchmarks.workload.templates import ARRIVAL, COPY
+from kube.apimachinery.config_files import ConfigFileError
+
+CONNECTIONS = 64
+READER_CONNECTIONS = 16
+TICK_SECONDS = 0.05
+PROGRESS_SECONDS = 0.5 if sys.stderr.isatty() else 5.0
+
+
+class Run:
+    """The state that lasts from one step to the next."""
+
+    def __init__(
+        self, generator: Generator, prepared: Preparation, progress: Callable[[str], None] | None = None
+    ) -> None:
+        self.generator = generator
+        self.prepared = prepared
+        self.progress = progress
+        self.observer = Observer(generator, prepared)
+        self.timeline = PodTimeline(time.perf_counter())
+        self.copies: dict[str, deque[int]] = defaultdict(deque)
+        """The numbers of each workload's copies that no operation is working on."""
+        self.numbers = itertools.count()
+
+    def measure(self, step: Step) -> Measurement:
+        """Raises BenchmarkError with the reason if the step is invalid."""
+        running = _StepRun(self, step)
+        try:
+            measurement = running.measure()
+        except BenchmarkError as error:
+            running.check_generator(f". That may also be why {error}")
+            raise
+        running.check_generator()
+        return measurement
+
+
+@contextmanager
+def start_run(plan: Plan, target: Target) -> Iterator[Run]:
+    """For benchmarks that choose the steps themselves. Raises BenchmarkError."""
+    with removing_cluster_objects(target) as cluster_scoped, Generator(target.pids) as generator:
+        try:
+            prepared = Preparation(plan, target, cluster_scoped)
+        except ConfigFileError as error:
+            raise BenchmarkError(str(error)) from None
+        yield Run(generator, prepared)
+
+
+class _StepRun:
+    def __init__(self, run: Run, step: Step) -> None:
+        self._run = run
+        self._step = step
+        self._observer = run.observer
+        self._endpoint = run.prepared.target.endpoint
+        self._copies = run.copies[step.workload]
+        self._templates = run.prepared.templates[step.workload]
+        self._main = run.prepared.find_template(step)
+        self._patch = run.prepared.build_patch(step) if step.patch or step.scale else None
+        self._is_watched = run.prepared.plan.workloads[step.workload].watch
+        self._measurement = Measurement()
+        self._observer.measurement = self._measurement
+
+        self._pool = Pool(run.generator, self._endpoint, min(step.connections or CONNECTIONS, step.count))
+        self._reads = {verb: 0 for verb in ("get", "list") if getattr(step.readers, verb)}
+        self._reads_end = inf
+        self._readers = {
+            verb: Pool(run.generator, self._endpoint, READER_CONNECTIONS) for verb in self._reads
+        }
+        self._pools = [self._pool, *self._readers.values()]
+        self._watchers = (
+            self._observer.open_watches(self._main.collection, step.watchers) if step.watchers else []
+        )
+
+        self._arrivals = itertools.islice(step.arrival_times(run.prepared.plan.file.seed), step.count)
+        self._next_arrival = next(self._arrivals)
+        self._started = 0
+        self._finished = 0
+        self._open_operations = 0
+        self._readable = self._copies[-1] if self._copies else None
+        self._writes: dict[str, dict[int, float]] = defaultdict(dict)
+        """When each write was sent, by collection and resulting version."""
+        self._unchanged = 0
+        self._was_queued = False
+
+        run.generator.start_clock()
+        self._began = run.generator.began
+        self._last_shown = self._began
+        self._waiting_since = self._began
+        self._overload = OverloadDetector(self._began, run.generator.idle)
+
+    def measure(self) -> Measurement:
+        step = self._step
+        measurement = self._measurement
+        self._wait(lambda: self._finished == step.count and self._is_idle)
+        sample = self._run.generator.sample(step.count, measurement.times[f"{step.action} latency"])
+        self._reads_end = time.perf_counter()
+        self._catch_up()
+        # At a steady rate, n arrivals span only n - 1 intervals, which would overstate the throughput.
+        seconds = max(measurement.last_progress - self._began, step.count / (step.rate or inf))
+        sample.generator *= sample.seconds / seconds
+        sample.seconds = seconds
+        sample.most = BUSY_ALONE if step.connections == 1 else BUSY
+        measurement.sample = sample
+        self._measure_watch_lag()
+        measurement.notes += self._list_notes()
+        for pool in self._pools:
+            pool.close()
+        for watcher in self._watchers:
+            self._run.generator.remove(watcher)
+        return measurement
+
+    def check_generator(self, consequence: str = "") -> None:
+        """A closed loop without watches is meant to run at the limit, and gets only a note."""
+        if self._overload.is_overloaded and (self._is_watched or not self._step.is_closed_loop):
+            raise BenchmarkError(
+                f"the load generator was overloaded for {self._overload.seconds:.1f} s, so the times include its own "
+                f"delays{consequence}. Use a lower rate, fewer watchers, or a machine with a free core"
+            )
+
+    @property
+    def _is_idle(self) -> bool:
+        return not self._open_operations and self._observer.pods.is_settled
+
+    def _wait(self, is_done: Callable[[], object]) -> None:
+        generator = self._run.generator
+        pods = self._observer.pods
+        now = time.perf_counter()
+        self._waiting_since = now
+        while not is_done():
+            if self._started < self._step.count and self._is_idle:
+                self._waiting_since = now  # the pause before an arrival is not the cluster's
+            elif now - max(self._measurement.last_progress, self._waiting_since) > self._step.timeout:
+                raise BenchmarkError(self._explain_timeout())
+            for pool in self._pools:
+                pool.send_retries(now)
+            wake = min(self._start_due_operations(), self._send_due_reads(now), now + TICK_SECONDS)
+            generator.poll(max(wake - time.perf_counter(), 0))
+            now = time.perf_counter()
+            self._overload.advance(now, generator.idle)
+            self._run.timeline.advance(now, pods.by_phase)
+            if self._run.progress and now - self._last_shown > PROGRESS_SECONDS:
+                self._last_shown = now
+                self._run.progress(self._describe_progress())
+
+    def _start_due_operations(self) -> float:
+        """Returns when to call it again. An arrival that has to wait keeps the time at which it was due."""
+        step = self._step
+        while (due := self._began + self._next_arrival) <= (now := time.perf_counter()):
+            if not self._pool.free or not (step.create or self._copies):
+                self._was_queued = True
+                return inf
+            self._started += 1
+            self._next_arrival = next(self._arrivals, inf)
+            if step.is_closed_loop:
+                due = now
+            if step.get:
+                self._copies.rotate()
+                self._send(self._open_operation("get", self._copies[0], due), [self._main], due)
+            elif step.create:
+                self._send(self._open_operation("create", next(self._run.numbers), due), self._templates, due)
+            elif self._patch:
+                self._send(self._open_operation("patch", self._copies.popleft(), due), [self._main], due)
+            else:
+                self._send(
+                    self._open_operation("delete", self._copies.popleft(), due), self._templates[::-1], due
+                )
+        return due
+
+    def _open_operation(self, verb: str, copy: int, due: float) -> Operation:
+        self._open_operations += 1
+        operation = Operation(verb, copy, due, 1, self._end_operation)
+        if verb == "delete":
+            self._observer.expect_no_pods(operation)
+        elif verb == "create" and not self._is_watched:
+            self._observer.ignored_copies.add(str(copy))
+        return operation
+
+    def _send(self, operation: Operation, templates: Sequence[Template], due: float) -> None:
+        """Sends the request for the first template. Its response sends the next, as with `kubectl apply`."""
+        verb = operation.verb
+        template = templates[0]
+        request = self._build_request(verb, template, operation.copy)
+        tracked = None
+        if self._is_watched and verb != "get":
+            # An object can remove itself, as a Job with ttlSecondsAfterFinished does.
+            is_gone = (
+                verb == "delete"
+                and template.name_of(operation.copy) not in self._observer.objects[template.collection]
+            )
+            if not is_gone:
+                tracked = self._observer.expect(operation, template, time.perf_counter())
+        on_response = partial(self._handle_response, operation, templates[1:], tracked)
+        latencies = self._measurement.times[f"{verb} latency"]
+        self._pool.send(Call(request, due, latencies, on_response, allowed=404 if verb == "delete" else 0))
+
+    def _build_request(self, verb: str, template: Template, copy: int) -> bytes:
+        if verb == "create":
+            return self._endpoint.request("POST", template.collection, self._fill(template.body, copy))
+        path = f"{template.collection}/{template.name_of(copy)}"
+        if verb == "patch":
+            patch = self._patch
+            return self._endpoint.request(
+                "PATCH", path + patch.suffix, self._fill(patch.body, copy), patch.content_type
+            )
+        if verb == "delete":
+            return self._endpoint.request("DELETE", f"{path}?propagationPolicy=Background")
+        return self._endpoint.request("GET", path)
+
+    def _fill(self, body: str, copy: int) -> bytes:
+        return body.replace(COPY, str(copy)).replace(ARRIVAL, str(self._started)).encode()
+
+    def _handle_response(
+        self,
+        operation: Operation,
+        rest: Sequence[Template],
+        tracked: Tracked | None,
+        body: bytes,
+        now: float,
+    ) -> None:
+        self._measurement.last_progress = now
+        if tracked and operation.verb != "delete":
+            tracked.awaited = decode_object(body).metadata.resource_version
+            if tracked.awaited > tracked.version_when_sent:
+                self._writes[tracked.template.collection][tracked.awaited] = tracked.sent
+            else:
+                self._unchanged += 1
+            tracked.settle(now)
+        if rest:
+            self._send(operation, rest, now)
+            return
+        if operation.verb == "create":
+            self._readable = operation.copy
+        elif self._step.churn:
+            self._send(
+                self._open_operation("create", next(self._run.numbers), operation.due), self._templates, now
+            )
+        operation.complete_part(now)
+
+    def _end_operation(self, operation: Operation, now: float) -> None:
+        self._open_operations -= 1
+        self._measurement.last_progress = now
+        if self._is_watched and operation.verb != "get":
+            self._measurement.times[COPY_GONE if operation.verb == "delete" else COPY_READY].append(
+                now - operation.due
+            )
+        if operation.verb in ("create", "patch"):
+            self._copies.append(operation.copy)
+        if operation.verb == "create" or not self._step.churn:
+            self._finished += 1
+
+    def _send_due_reads(self, now: float) -> float:
+        """Returns when to call it again."""
+        wake = inf
+        for verb in self._reads:
+            pool = self._readers[verb]
+            while pool.free:
+                due = self._began + self._reads[verb] / getattr(self._step.readers, verb)
+                if due > self._reads_end:
+                    break
+                if due > now:
+                    wake = min(wake, due)
+                    break
+                self._reads[verb] += 1
+                if verb == "list":
+                    request = self._endpoint.request(
+                        "GET", self._run.prepared.build_query(self._main.collection)
+                    )
+                elif self._readable is None:
+                    continue
+                else:
+                    request = self._build_request("get", self._main, self._readable)
+                pool.send(Call(request, due, self._measurement.times[f"{verb} latency"], allowed=404))
+        return wake
+
+    def _catch_up(self) -> None:
+        """Waits for the readers and watches that are behind, so that the slowest times are not left out."""
+        if self._is_watched and any(each.source.kind != "Pod" for each in self._templates):
+            self._wait_for_listed_pods()
+        if self._watchers:
+            version = self._observer.watches[self._main.collection].version
+            for watcher in self._watchers:
+                self._wait(lambda watcher=watcher: watcher.version >= version)
+        self._send_due_reads(inf)
+        while any(pool.calls for pool in self._readers.values()):
+            answered = self._count_responses()
+            self._wait(lambda answered=answered: self._count_responses() > answered)
+            self._send_due_reads(inf)
+
+    def _count_responses(self) -> int:
+        return sum(len(self._measurement.times[f"{verb} latency"]) for verb in self._readers)
+
+    def _wait_for_listed_pods(self) -> None:
+        """A Deployment's watch can report it ready before the watch of pods has reported its pods."""
+        path = self._run.prepared.target.pods
+        pods = self._observer.pods
+        removed = dict(pods.records)
+        version = 0
+        token = ""
+        bodies: list[bytes] = []
+        while True:
+            request = self._endpoint.request("GET", f"{path}?limit=500&continue={quote(token, safe='')}")
+            self._pool.send(Call(request, 0, array("d"), lambda body, _: bodies.append(body)))
+            self._wait(lambda: bodies)
+            page = msgspec.json.decode(bodies.pop(), type=PodList, strict=False)
+            for pod in page.items:
+                removed.pop(pod.metadata.name, None)
+                version = max(version, pod.metadata.resource_version)
+            if not (token := page.metadata.next_page):
+                break
+        for name, record in removed.items():
+            self._wait(lambda name=name, record=record: pods.records.get(name) is not record)
+        self._wait(lambda: self._observer.watches[path].version >= version and pods.is_settled)
+
+    def _measure_watch_lag(self) -> None:
+        extra = [(self._main.collection, watcher) for watcher in self._watchers]
+        for collection, watch in (*self._observer.watches.items(), *extra):
+            writes = self._writes[collection]
+            lags = [
+                arrived - writes[version]
+                for version, arrived in zip(watch.versions, watch.times, strict=True)
+                if version in writes
+            ]
+            if len(lags) != len(writes):
+                raise BenchmarkError(
+                    f"a watch of {watch.resource} got {len(lags):,} events for {len(writes):,} writes"
+                )
+            self._measurement.times[WATCH_LAG].extend(lags)
+            del watch.versions[:], watch.times[:]
+
+    def _list_notes(self) -> Iterator[str]:
+        if any(pool.throttled for pool in self._pools):
+            yield "the server answered requests with 429. They were repeated, and their times include that."
+        if self._unchanged:
+            yield f"{self._unchanged:,} of {self._step.count:,} patches changed nothing."
+        if self._was_queued and self._step.is_paced:
+            yield "arrivals had to wait for a free connection or a ready copy, and their times include that."
+        if self._overload.seconds:
+            yield "the load generator was at its limit for part of the time, so the cluster may be faster."
+
+    def _describe_progress(self) -> str:
+        counts = zip(self._observer.pods.by_phase, PHASES, strict=True)
+        pods = ", ".join(f"{count:,} {phase}" for count, phase in counts if count)
+        done = f"{self._step.name} {self._finished:,}/{self._step.count:,}"
+        return f"{done}; pods: {pods}" if pods else done
+
+    def _explain_timeout(self) -> str:
+        if unanswered := len(self._pool.calls):
+            reasons = [f"{unanswered} requests have no response, or only 429"]
+        else:
+            reasons = self._observer.explain() or ["a watcher or a reader is still waiting for the server"]
+        return (
+            f"{self._finished:,} of {self._step.count:,} copies were done when nothing had advanced for "
+            f"{self._step.timeout:g} s (--timeout): {'; '.join(reasons)}"
+        )

@@ -1,0 +1,163 @@
+"""The connections of a run: watches, and pools for requests. Only the fields that a run needs are decoded."""
+
+import time
+from array import array
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from msgspec import DecodeError, Struct
+from msgspec.json import Decoder
+
+from benchmarks.apiserver.connection import Connection, Endpoint
+from benchmarks.apiserver.load import Caller, Generator
+from benchmarks.harness import BenchmarkError
+
+T = TypeVar("T")
+WATCH_SECONDS = 30 * 86_400
+RETRY_SECONDS = 1.0
+
+
+class Metadata(Struct, rename="camel", gc=False):
+    name: str = ""
+    resource_version: int = 0
+
+
+class Object(Struct, gc=False):
+    metadata: Metadata
+
+
+class Event(Struct, Generic[T], gc=False):
+    type: str
+    object: T
+
+
+decode_object = Decoder(Object, strict=False).decode
+
+
+class Watch(Connection):
+    """Records when each event arrives. It never resumes, because the times of the events in between would be wrong.
+
+    ``on_event`` gets the event as ``Event[form]``, its line, and its time.
+    """
+
+    def __init__(
+        self,
+        generator: Generator,
+        endpoint: Endpoint,
+        query: str,
+        version: int,
+        *,
+        form: type = Object,
+        on_event: Callable[[Event, bytes, float], None] | None = None,
+    ) -> None:
+        super().__init__(endpoint)
+        self.resource = query.partition("?")[0].rpartition("/")[2]
+        self.version = version
+        self.versions = array("q")
+        self.times = array("d")
+        self._decode = Decoder(Event[form], strict=False).decode
+        self._on_event = on_event
+        self._is_open = False
+        self._rest = b""
+        try:
+            self.send(
+                endpoint.request(
+                    "GET", f"{query}watch=1&resourceVersion={version}&timeoutSeconds={WATCH_SECONDS}"
+                )
+            )
+            while not self._is_open:
+                self.receive()
+                self.check()
+        finally:
+            generator.add(self, self._read_events)
+
+    def on_headers_complete(self) -> None:
+        self._is_open = self._parser.get_status_code() == 200
+
+    def _read_events(self) -> None:
+        self.receive()
+        self.dispatch()
+
+    def dispatch(self) -> None:
+        """Handles the events that have been received."""
+        now = time.perf_counter()
+        *lines, self._rest = b"".join([self._rest, *self.body]).split(b"\n")
+        self.body.clear()
+        for line in lines:
+            try:
+                event = self._decode(line)
+            except DecodeError:
+                event = None
+            if event is None or event.type == "ERROR":
+                raise self.broken(line[:300].decode(errors="replace"))
+            self.version = event.object.metadata.resource_version
+            self.versions.append(self.version)
+            self.times.append(now)
+            if self._on_event:
+                self._on_event(event, line, now)
+        if self.status:
+            raise self.broken("the server ended it")
+
+    def broken(self, why: object) -> BenchmarkError:
+        if not getattr(self, "_is_open", False):
+            return super().broken(why)
+        return BenchmarkError(f"a watch of {self.resource} was lost, so later times are unknown: {why}")
+
+
+@dataclass(slots=True)
+class Call:
+    """A request. Its latency counts from ``due``. Without ``on_response``, the response's body is not kept."""
+
+    request: bytes
+    due: float
+    latencies: "array[float]"
+    on_response: Callable[[bytes, float], None] | None = None
+    allowed: int = 0
+    """An unsuccessful status that is no error."""
+
+
+class Pool:
+    """Connections for calls. Like client-go, it repeats a call that gets 429. Other failures raise BenchmarkError."""
+
+    def __init__(self, generator: Generator, endpoint: Endpoint, size: int) -> None:
+        self.free = [Caller(generator, endpoint, self._handle_response) for _ in range(size)]
+        self.calls: dict[Caller, Call] = {}
+        self.throttled = 0
+        self._retries: deque[tuple[float, Caller]] = deque()
+
+    def send(self, call: Call) -> None:
+        """Requires a free connection."""
+        caller = self.free.pop()
+        self.calls[caller] = call
+        self._transmit(caller)
+
+    def send_retries(self, now: float) -> None:
+        while self._retries and self._retries[0][0] <= now:
+            self._transmit(self._retries.popleft()[1])
+
+    def close(self) -> None:
+        for caller in (*self.free, *self.calls):
+            caller.close()
+
+    def _transmit(self, caller: Caller) -> None:
+        call = self.calls[caller]
+        caller.send(call.request, call.due)
+        if call.on_response is None:
+            caller.connection.body = deque(maxlen=4)  # enough for an error, whereas a list can be huge
+
+    def _handle_response(self, caller: Caller) -> None:
+        now = time.perf_counter()
+        connection = caller.connection
+        if connection.status == 429:
+            self.throttled += 1
+            self._retries.append((now + RETRY_SECONDS, caller))
+            return
+        if connection.status != self.calls[caller].allowed:
+            connection.check()
+        call = self.calls.pop(caller)
+        call.latencies.append(now - call.due)
+        self.free.append(caller)
+        if call.on_response:
+            call.on_response(b"".join(connection.body), now)
