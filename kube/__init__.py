@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from kube.apiserver.authentication.options import AuthenticationOptions
     from kube.apiserver.authorization.options import AuthorizationOptions
     from kube.base.errors import ListenError
+    from kube.bench import BenchmarkError, run_benchmark
     from kube.client.cache.informer import Informer
     from kube.client.classes.model import (
         CustomResource,
@@ -64,6 +65,7 @@ else:
         "AuditOptions": "kube.apiserver.audit.options",
         "AuthenticationOptions": "kube.apiserver.authentication.options",
         "AuthorizationOptions": "kube.apiserver.authorization.options",
+        "BenchmarkError": "kube.bench",
         "ClassMismatchError": "kube.client.errors",
         "Client": "kube.sdk.client",
         "Cluster": "kube.cluster.cluster",
@@ -102,6 +104,7 @@ else:
         "list_type": "kube.client.classes.model",
         "load_kubeconfig": "kube.client.kubeconfig.kubeconfig:load",
         "open_store": "kube.actors.embedded_store",
+        "run_benchmark": "kube.bench",
         "simulate": "kube.simulation.scenario.run",
         "to_dict": "kube.sdk.convert",
         "to_yaml": "kube.sdk.convert",
@@ -115,6 +118,7 @@ __all__ = [
     "AuditOptions",
     "AuthenticationOptions",
     "AuthorizationOptions",
+    "BenchmarkError",
     "ClassMismatchError",
     "Client",
     "Cluster",
@@ -154,6 +158,7 @@ __all__ = [
     "list_type",
     "load_kubeconfig",
     "open_store",
+    "run_benchmark",
     "simulate",
     "to_dict",
     "to_yaml",

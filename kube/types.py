@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from kube.base.concurrency.timers import Timer
     from kube.base.logging import Logger
     from kube.base.metrics import Metrics
+    from kube.bench import BenchmarkResult, BenchmarkRow
     from kube.client.cache.lister import LabelMatcher, Lister
     from kube.client.cache.mutation_detector import MutationDetector
     from kube.client.cache.store import IndexFunction
@@ -100,6 +101,8 @@ else:
         "AutoscalerAtMaximum": "kube.simulation.scenario.result",
         "Availability": "kube.simulation.scenario.result",
         "AvailabilityGap": "kube.simulation.scenario.result",
+        "BenchmarkResult": "kube.bench",
+        "BenchmarkRow": "kube.bench",
         "BlockingContext": "kube.testing.blocking",
         "BlockingFaults": "kube.testing.thread",
         "BlockingRule": "kube.testing.thread",
@@ -202,6 +205,8 @@ __all__ = [
     "AutoscalerAtMaximum",
     "Availability",
     "AvailabilityGap",
+    "BenchmarkResult",
+    "BenchmarkRow",
     "BlockingContext",
     "BlockingFaults",
     "BlockingRule",

@@ -17,6 +17,7 @@ TEMPLATES: Final = {
     "jobs": ("jobs", ("pytest",), "pytest"),
     "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
     "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
+    "benchmark": ("benchmark", (), "kube bench run workload.yaml"),
 }
 """Maps each template to its directory in ``examples``, the packages that it needs, and the command that runs it."""
 
@@ -28,10 +29,11 @@ def init(template: str, directory: Path) -> None:
     """Write a small project into DIRECTORY. No file is overwritten.
 
     \b
-    operator  a custom resource class, its controller, tests and manifests
-    jobs      an aiohttp service whose Jobs are coroutines, and survive a crash
-    web       a FastAPI application with a cluster inside
-    what-if   scenarios for kube simulate, with a dump of a cluster
+    operator   a custom resource class, its controller, tests and manifests
+    jobs       an aiohttp service whose Jobs are coroutines, and survive a crash
+    web        a FastAPI application with a cluster inside
+    what-if    scenarios for kube simulate, with a dump of a cluster
+    benchmark  a workload file for kube bench run, with an application
     """  # noqa: D301  # \b keeps click from wrapping the table
     folder, packages, command = TEMPLATES[template]
     bundled = PACKAGE / "bundled"  # only a wheel has it

@@ -57,7 +57,7 @@ COMMANDS: Final = {
     ),
     "bench": (
         "kube.cli.bench",
-        "Run benchmarks, optionally against Kubernetes too, and compare their results.",
+        "Measure your workload or operator on any cluster, and compare the results.",
     ),
     "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),
     "token": (

@@ -12,7 +12,8 @@ def init(*arguments):
 
 
 @pytest.mark.parametrize(
-    ("template", "example"), [("operator", "controller"), ("web", "web"), ("what-if", "what-if")]
+    ("template", "example"),
+    [("operator", "controller"), ("web", "web"), ("what-if", "what-if"), ("benchmark", "benchmark")],
 )
 def test_a_project_has_the_files_of_its_example(template, example, tmp_path):
     assert init(template, tmp_path / "my project").exit_code == 0

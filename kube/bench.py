@@ -1,0 +1,114 @@
+"""`kube bench run` as a function."""
+
+import json
+import os
+import shlex
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+
+class BenchmarkError(Exception):
+    """Raised if a benchmark can't run, or if its run is invalid. The message gives the reason."""
+
+
+@dataclass(frozen=True)
+class BenchmarkRow:
+    """One measurement of a benchmark."""
+
+    median: float
+    """The median of the samples."""
+    unit: str
+    """The unit, such as ``ms`` or ``1/s``."""
+    samples: tuple[float, ...]
+    """One value for each run."""
+
+
+@dataclass(frozen=True)
+class BenchmarkResult:
+    """The result of ``run_benchmark``."""
+
+    rows: dict[str, BenchmarkRow]
+    """The measurements, under names such as ``create: pod ready p99``."""
+    failures: tuple[str, ...]
+    """A sentence for each threshold of the workload file that failed or could not be checked."""
+    notes: tuple[str, ...]
+    """Warnings about the figures, for example that the machine was busy."""
+    server: dict[str, str]
+    """The ``address`` and the ``version`` of the API server."""
+
+
+def run_benchmark(
+    file: str | os.PathLike[str],
+    *,
+    count: int | None = None,
+    rate: float | str | None = None,
+    until: str | None = None,
+    timeout: float | str | None = None,
+    runs: int | None = None,
+    nodes: int | None = None,
+    up: str | Sequence[str] | None = None,
+    kubeconfig: str | os.PathLike[str] | None = None,
+    context: str | None = None,
+    yes: bool = False,
+    results: str | os.PathLike[str] | None = None,
+) -> BenchmarkResult:
+    """Measures a manifest or a workload file. The arguments are those of ``kube bench run``.
+
+    The load comes from another process, and the call blocks until it has ended: in a coroutine, use
+    ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server on another
+    machine requires ``yes=True``. Raises BenchmarkError.
+    """
+    with tempfile.TemporaryDirectory(prefix="kube-bench-") as scratch:
+        options = {
+            "count": count,
+            "rate": rate,
+            "until": until,
+            "timeout": timeout,
+            "runs": runs,
+            "nodes": nodes,
+            "up": up if up is None or isinstance(up, str) else shlex.join(up),
+            "kubeconfig": None if kubeconfig is None else Path(kubeconfig).expanduser(),
+            "context": context,
+            "results": Path(results or scratch).expanduser(),
+            "output": "json",
+        }
+        flags = [f"--{name}={value}" for name, value in options.items() if value is not None]
+        if yes:
+            flags.append("--yes")
+        result = json.loads(_run_command([*flags, "--", str(Path(file).expanduser())]))
+    if result["invalid"]:
+        raise BenchmarkError(f"the run is invalid: {'; '.join(result['invalid'])}")
+    return BenchmarkResult(
+        rows={
+            row["name"]: BenchmarkRow(statistics.median(row["samples"]), row["unit"], tuple(row["samples"]))
+            for row in result["rows"]
+        },
+        failures=tuple(each["text"] for each in result["checks"] if each["outcome"] != "holds"),
+        notes=tuple(result["notes"]),
+        server=result["server"],
+    )
+
+
+def _run_command(arguments: list[str]) -> bytes:
+    with subprocess.Popen(  # noqa: S603  # runs this package, without a shell
+        [sys.executable, "-P", "-m", "kube.cli.main", "bench", "run", *arguments],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        env=os.environ | {"PYTHONIOENCODING": "utf-8"},
+    ) as process:
+        try:
+            output, log = process.communicate()
+        except BaseException:
+            process.terminate()  # subprocess.run would kill it before it has cleaned up the cluster
+            process.communicate()
+            raise
+    if not output:
+        lines = [line for line in log.decode(errors="replace").splitlines() if not line.startswith("[")]
+        raise BenchmarkError("\n".join(lines).removeprefix("Error: "))
+    return output
