@@ -52,6 +52,7 @@ nav:
   - Simulated nodes: docs/guides/simulated-nodes.md
   - Node autoscaler: docs/guides/node-autoscaler.md
   - Scheduler: docs/guides/scheduler.md
+  - Benchmark your workload: docs/guides/benchmarking.md
   - Benchmarks: benchmarks/README.md
 - Run real workloads:
   - Real nodes: docs/guides/real-nodes.md

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.workload.plan import Plan
 from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
@@ -63,7 +64,11 @@ YAML = [block for document in DOCUMENTS for block in blocks(document) if block.l
 def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
     data = block.text.encode()
     list(parse_manifest_documents(data))
-    if "\nduration:" in f"\n{block.text}":
+    if block.document.name == "benchmarking.md":
+        shutil.copy(REPOSITORY / "examples/benchmark/app.yaml", tmp_path)
+        (tmp_path / "w.yaml").write_bytes(data)
+        Plan(tmp_path / "w.yaml")
+    elif "\nduration:" in f"\n{block.text}":
         read(data, block.name)
     elif _is_simulation(block.text):
         (tmp_path / "s.yaml").write_bytes(data)
