@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from benchmarks import busy
 from benchmarks.processes import KUBE
-from benchmarks.results import GENERATOR_CHART, PERCENTILES, Result, Row, figure
+from benchmarks.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
 from benchmarks.significance import estimate_paired, estimate_unpaired
 from kube.base import text
 from kube.cli.errors import CommandError
@@ -137,7 +137,9 @@ def _rows_by_key(result: Result, other: Result) -> dict[tuple[str, str], Row]:
 def _rows_only_in(result: Result, other: Result) -> list[str]:
     shared = _rows_by_key(other, result)
     return sorted(
-        row.name for row in result.rows if (row.name, row.unit) not in shared and not is_detail(row)
+        row.name
+        for row in result.rows
+        if (row.name, row.unit) not in shared and not is_detail(row) and row.chart != SERVER_CHART
     )
 
 

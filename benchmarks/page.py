@@ -62,7 +62,7 @@ def _section(result: Result) -> Iterator[str]:
     notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
     yield f"<header><h1>{escape(result.benchmark)}</h1><p>{_prose(result.description)}</p></header>"
     if statements := "".join(f"<p>{escape(line)}</p>" for line in result.statements()):
-        yield f"<figure><h2>{'This run is invalid' if result.invalid else 'The run'}</h2>{statements}</figure>"
+        yield f"<figure><h2>{'This run is invalid' if result.invalid else 'The run'}</h2><div>{statements}</div></figure>"
     headings, *lines = result.table()
     cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
     yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"

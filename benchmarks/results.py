@@ -7,6 +7,8 @@ from msgspec import Meta, Struct
 
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
+SERVER_CHART = "The server's processor time and memory"
+"""The chart of rows that `kube bench run` can measure only in its own cluster."""
 PERCENTILES = "Percentiles"
 """The chart of rows that the report draws as distributions instead of bars."""
 RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)

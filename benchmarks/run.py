@@ -26,7 +26,7 @@ from benchmarks.apiserver.target import (
 )
 from benchmarks.harness import BenchmarkError, Parser, Report, amount, count
 from benchmarks.processes import HAS_PROC, megabytes
-from benchmarks.results import GENERATOR_CHART
+from benchmarks.results import GENERATOR_CHART, SERVER_CHART
 from benchmarks.workload import rows
 from benchmarks.workload.plan import SHIPPED, Plan
 from benchmarks.workload.preparation import NEW_CRD_SECONDS, Preparation, removing_cluster_objects
@@ -197,7 +197,9 @@ def _run_steps(report: Report, prepared: Preparation, title: str) -> None:
                 report.progress(f"{title}, {step.name}")
                 rows.add_rows(report, step, running.measure(step))
             if pids:
-                report.row("server: peak memory", "MB").samples.append(megabytes(pids[0], "VmHWM"))
+                report.row("server: peak memory", "MB", chart=SERVER_CHART).samples.append(
+                    megabytes(pids[0], "VmHWM")
+                )
         except BenchmarkError as error:
             result.invalid.append(f"{step.name}: {error}")
             # The figures of the runs that happened to succeed would flatter the cluster.

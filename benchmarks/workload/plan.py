@@ -268,6 +268,8 @@ def _open(path: Path) -> ConfigFile:
     except OSError as error:
         why = f"cannot read it: {error.strerror}. Name a file, or one of {', '.join(SHIPPED)}"
         raise ConfigFileError(str(path), 0, "", why) from None
+    if not data.strip():
+        raise ConfigFileError(str(path), 0, "", "the file is empty")
     trees = []
     with suppress(DocumentError, msgspec.DecodeError):  # either reader reports it with its line
         for document in parse_manifest_documents(data):

@@ -7,7 +7,7 @@ from math import ceil
 
 from benchmarks.apiserver.load import Sample
 from benchmarks.harness import Report
-from benchmarks.results import GENERATOR_CHART, PERCENTILES, RANKS, Row, figure
+from benchmarks.results import GENERATOR_CHART, PERCENTILES, RANKS, SERVER_CHART, Row, figure
 from benchmarks.workload.definition import Step
 
 POD_TIMES = ("pod scheduled", "pod started", "pod ready")
@@ -70,7 +70,7 @@ def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
                 "": [_milliseconds(ordered, rank) for rank in RANKS]
             }
     if sample.server is not None:
-        add("server CPU", "s", sample.server, chart="The server's processor time")
+        add("server CPU", "s", sample.server, chart=SERVER_CHART)
     add("generator CPU", "s", sample.generator * sample.seconds, chart=GENERATOR_CHART, is_detail=True)
     for note in measurement.notes:
         report.note(f"{step.name}: {note}")

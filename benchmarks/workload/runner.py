@@ -7,7 +7,7 @@ from array import array
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
+from functools import lru_cache, partial
 from math import inf
 from urllib.parse import quote
 
@@ -77,6 +77,7 @@ class _StepRun:
         self._step = step
         self._observer = run.observer
         self._endpoint = run.prepared.target.endpoint
+        self._build_get = lru_cache(maxsize=1)(partial(self._endpoint.request, "GET"))
         self._copies = run.copies[step.workload]
         self._templates = run.prepared.templates[step.workload]
         self._main = run.prepared.find_template(step)
@@ -229,7 +230,7 @@ class _StepRun:
             )
         if verb == "delete":
             return self._endpoint.request("DELETE", f"{path}?propagationPolicy=Background")
-        return self._endpoint.request("GET", path)
+        return self._build_get(path)
 
     def _fill(self, body: str, copy: int) -> bytes:
         return body.replace(COPY, str(copy)).replace(ARRIVAL, str(self._started)).encode()

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from benchmarks import busy, compare, page, turns
-from benchmarks.results import GENERATOR_CHART, Result, Row
+from benchmarks.results import GENERATOR_CHART, SERVER_CHART, Result, Row
 from benchmarks.significance import t_tail
 from tests.cli.test_bench_command import LINUX, QUIET
 
@@ -70,6 +70,12 @@ def test_a_change_that_drift_could_explain_has_no_verdict_and_names_the_command_
 
 def test_the_generators_rows_have_no_verdict_even_in_results_of_earlier_releases():
     assert verdicts(scaled(1, chart=GENERATOR_CHART), scaled(9, chart=GENERATOR_CHART)) == [""]
+
+
+def test_a_cluster_whose_processes_are_unknown_can_pass_against_the_own_one():
+    own = scaled(1)
+    own.rows.append(Row("server CPU", "s", QUIET, chart=SERVER_CHART))
+    assert compare.find_regressions(own, scaled(1)) == ([], [])
 
 
 def test_reports_show_no_targets():
