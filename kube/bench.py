@@ -8,16 +8,16 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 
 class BenchmarkError(Exception):
     """Raised if a benchmark can't run, or if its run is invalid. The message gives the reason."""
 
 
-@dataclass(frozen=True)
-class BenchmarkRow:
+class BenchmarkRow(Struct, frozen=True):
     """One measurement of a benchmark."""
 
     median: float
@@ -28,8 +28,7 @@ class BenchmarkRow:
     """One value for each run."""
 
 
-@dataclass(frozen=True)
-class BenchmarkResult:
+class BenchmarkResult(Struct, frozen=True):
     """The result of ``run_benchmark``."""
 
     rows: dict[str, BenchmarkRow]
