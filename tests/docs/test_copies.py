@@ -31,6 +31,7 @@ LIVE = {
         "Client",
         "Cluster",
         "Dashboard",
+        "EmbeddedStore",
         "Informer",
         "PodProgram",
         "BlockingClient",
