@@ -9,7 +9,7 @@ Source: k8s.io/apimachinery/pkg/api/errors.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final, Self
+from typing import Any, Final, Literal, Self
 
 from msgspec.structs import replace
 
@@ -115,6 +115,19 @@ class ApiError(PicklableError):
         return Status(
             status="Failure", message=self.message, reason=self.reason, details=self.details, code=self.code
         )
+
+
+ErrorSource = Literal["escalation", "webhook-call", "webhook-denial"]
+
+
+def with_error_source(error: ApiError, source: ErrorSource) -> ApiError:
+    """Records for callers in this process which check has refused a request. A Status has no field for that."""
+    vars(error)["_source"] = source
+    return error
+
+
+def get_error_source(error: ApiError) -> ErrorSource | None:
+    return vars(error).get("_source")
 
 
 class NotFoundError(ApiError):

@@ -4,7 +4,7 @@ from functools import partial
 from math import ceil
 from typing import Final, Literal
 
-from kube.apimachinery.errors import bad_request, internal_error
+from kube.apimachinery.errors import bad_request, internal_error, with_error_source
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apiserver.admission.context import AdmissionContext
@@ -57,7 +57,9 @@ class WebhookCaller:
             for warning in response.warnings:
                 ctx.warn(warning)
             if not response.allowed:
-                refusal = reviews.build_denial_error(hook.name, response.status)
+                refusal = with_error_source(
+                    reviews.build_denial_error(hook.name, response.status), "webhook-denial"
+                )
                 code, error = refusal.code, NO_ERROR
                 raise refusal
         except (ReviewError, OutgoingRequestError) as failure:
@@ -65,7 +67,7 @@ class WebhookCaller:
             code = 503
             if hook.webhook.failure_policy != "Ignore":
                 error = CALLING_ERROR
-                raise internal_error(text) from None
+                raise with_error_source(internal_error(text), "webhook-call") from None
             _LOG.warning("admission webhook failed and is ignored", webhook=hook.name, error=text)
             self._metrics.record_fail_open(hook.name, self._kind)
             return None

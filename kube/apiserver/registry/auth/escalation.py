@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.resources import Resource
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding
-from kube.apimachinery.errors import ApiError, forbidden, not_found
+from kube.apimachinery.errors import ApiError, forbidden, not_found, with_error_source
 from kube.apimachinery.gofmt import quote, quote_all
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.version import GroupResource
@@ -109,7 +109,7 @@ class EscalationGuard:
                 "permissions not currently held:\n"
                 + "\n".join(sorted({format_rule(rule) for rule in missing}))
             )
-            raise self._forbidden_error(ctx, name, why)
+            raise with_error_source(self._forbidden_error(ctx, name, why), "escalation")
 
     def _find_missing_rules(self, ctx: Context, rules: Sequence[PolicyRule]) -> list[PolicyRule]:
         held = self._rules.rules_for(ctx.user, ctx.namespace)
