@@ -8,8 +8,10 @@ import asyncio
 import errno
 import socket
 import ssl
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from kube.base.concurrency.checkpoints import checkpoint
@@ -62,6 +64,34 @@ class _AcceptTrackingSocket(socket.socket):
         connected, client = super().accept()
         self.accepted[connected] = None
         return connected, client
+
+
+class _AlertingContext:
+    """Takes the place of an SSLContext for one connection, and sends OpenSSL's alert if the handshake fails. asyncio
+    and uvloop would close the connection without it.
+    """
+
+    # uvloop checks with isinstance. A subclass would create an OpenSSL context for each connection.
+    __class__: Any = ssl.SSLContext
+
+    def __init__(self, context: ssl.SSLContext, connected: socket.socket) -> None:
+        self._context = context
+        self._connected = connected
+
+    def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, **options: Any) -> ssl.SSLObject:
+        wrapped = self._context.wrap_bio(incoming, outgoing, **options)
+        # A strong reference would be a cycle, which keeps the connection's buffers until the next collection.
+        vars(wrapped)["do_handshake"] = partial(self._do_handshake, weakref.proxy(wrapped), outgoing)
+        return wrapped
+
+    def _do_handshake(self, wrapped: ssl.SSLObject, outgoing: ssl.MemoryBIO) -> None:
+        try:
+            ssl.SSLObject.do_handshake(wrapped)
+        except ssl.SSLError as error:
+            if error.errno == ssl.SSL_ERROR_SSL:
+                with suppress(OSError):  # the client may be gone
+                    self._connected.send(outgoing.read())
+            raise
 
 
 class ConnectionAcceptor:
@@ -172,8 +202,11 @@ class ConnectionAcceptor:
         if is_answered:
             connected.close()
             return
+        options = dict(self._options)
+        if options:
+            options["ssl"] = _AlertingContext(options["ssl"], connected)
         try:
-            await loop.connect_accepted_socket(self._protocol_factory, connected, **self._options)
+            await loop.connect_accepted_socket(self._protocol_factory, connected, **options)
         except OSError as error:
             if getattr(error, "reason", None) in _CLIENT_CERT_ERROR_REASONS:
                 why = getattr(error, "verify_message", "") or "it has none"

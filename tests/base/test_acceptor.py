@@ -284,3 +284,16 @@ async def test_a_port_that_is_taken():
         assert refused.value.errno == errno.EADDRINUSE
         await other.aclose()
         assert other.address == ("", 0)
+
+
+async def test_a_refused_handshake_gets_an_alert():
+    acceptor = ConnectionAcceptor(asyncio.Protocol, create_server_context(PAIR, b""))
+    await acceptor.listen("127.0.0.1", 0)
+    reader, writer = await asyncio.open_connection(*acceptor.address)
+    # An SSL 3.0 ClientHello with one cipher, like that of HAProxy's health check.
+    writer.write(bytes.fromhex("160300002d 01000029 0300") + bytes(32) + bytes.fromhex("00 0002002f 0100"))
+    response = await reader.read()
+    writer.close()
+    await writer.wait_closed()
+    await acceptor.aclose()
+    assert response[:1] == b"\x15"
