@@ -1,4 +1,6 @@
-"""The version of this package, and the Kubernetes versions that it implements."""
+"""The version of this package, the Kubernetes versions that it implements, and its platform."""
+
+import platform
 
 VERSION = "0.5.0"
 
@@ -7,6 +9,22 @@ KUBERNETES_MINOR = "37"
 KUBERNETES_GIT_VERSION = "v1.37.0"
 KUBERNETES_VERSIONS = ("1.33", "1.34", "1.35", "1.36", "1.37")
 """The versions that the API server can emulate, oldest first."""
+
+_GO_NAMES = {
+    "x86_64": "amd64",
+    "aarch64": "arm64",
+    "armv6l": "arm",
+    "armv7l": "arm",
+    "i386": "386",
+    "i686": "386",
+    "x86": "386",
+}
+
+
+def get_go_architecture() -> str:
+    """Returns the processor architecture of this machine, as Go and Kubernetes name it."""
+    machine = platform.machine().lower()
+    return _GO_NAMES.get(machine, machine)
 
 
 def minor_version(text: str) -> str:

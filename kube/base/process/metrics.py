@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.metrics import Metrics, Reading
-from kube.base.version import KUBERNETES_GIT_VERSION, KUBERNETES_MAJOR, KUBERNETES_MINOR
+from kube.base.version import KUBERNETES_GIT_VERSION, KUBERNETES_MAJOR, KUBERNETES_MINOR, get_go_architecture
 
 BUILD_INFO: Final = {
     "major": KUBERNETES_MAJOR,
@@ -20,7 +20,7 @@ BUILD_INFO: Final = {
     "build_date": "1970-01-01T00:00:00Z",
     "go_version": f"python{platform.python_version()}",
     "compiler": platform.python_implementation().lower(),
-    "platform": f"{platform.system().lower()}/{platform.machine()}",
+    "platform": f"{platform.system().lower()}/{get_go_architecture()}",
 }
 """The values that ``/version`` reports, keyed by metric label."""
 

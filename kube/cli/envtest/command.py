@@ -1,6 +1,5 @@
 """``kube envtest``: writes a directory of binaries for envtest and for similar tools with other layouts."""
 
-import platform
 import re
 import shutil
 import sys
@@ -9,7 +8,7 @@ from typing import Final
 
 import click
 
-from kube.base.version import KUBERNETES_VERSIONS, minor_version
+from kube.base.version import KUBERNETES_VERSIONS, get_go_architecture, minor_version
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import parse_controller_names
 from kube.cli.stand_ins import PYTHON, is_existing_non_wrapper_file, write_wrapper_scripts
@@ -21,7 +20,6 @@ _LAYOUTS: Final = {
     "kube-api-test": "k8s/{}",
 }
 """The subdirectory in which each tool looks for the binaries. ``{}`` is a name such as 1.37.0-linux-amd64."""
-_GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest again' >&2; exit 1")
 
 
@@ -75,8 +73,7 @@ def envtest(
     }
     if root is None and layout != "plain":
         raise click.UsageError(f"--layout {layout} needs --dir: the folder in which that tool looks")
-    machine = platform.machine()
-    name = f"{release}-{sys.platform}-{_GO_ARCHITECTURES.get(machine, machine)}"
+    name = f"{release}-{sys.platform}-{get_go_architecture()}"
     folder = None if root is None else root.expanduser().absolute() / _LAYOUTS[layout].format(name)
     if kubectl := _kubectl_command(folder, layout):
         programs["kubectl"] = kubectl

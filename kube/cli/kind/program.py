@@ -6,7 +6,6 @@
 import asyncio
 import io
 import json
-import platform
 import re
 import shlex
 import shutil
@@ -22,7 +21,7 @@ from click.shell_completion import get_completion_class
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.time import TimeError, duration_nanoseconds
-from kube.base.version import VERSION
+from kube.base.version import VERSION, get_go_architecture
 from kube.cli.clusters import Facts, down
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import F
@@ -37,8 +36,7 @@ from kube.client.kubeconfig import kubeconfig
 
 KIND_VERSION: Final = "0.32.0"
 """The kind release whose command line this emulates. Scripts check this version."""
-_MACHINE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
-_VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platform}/{_MACHINE}"
+_VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platform}/{get_go_architecture()}"
 
 
 def _validate_cluster_name(name: str) -> str:

@@ -8,13 +8,11 @@ import platform
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final
 
 from msgspec.structs import replace
 
+from kube.base.version import get_go_architecture
 from kube.kubelet.config import KubeletConfig
-
-_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 
 
 def add_machine_info(config: KubeletConfig, root: Path, node_ip: str = "") -> KubeletConfig:
@@ -22,7 +20,7 @@ def add_machine_info(config: KubeletConfig, root: Path, node_ip: str = "") -> Ku
     return replace(
         config,
         capacity={**_detect_capacity(root), **config.capacity},
-        architecture=_ARCHITECTURES.get(platform.machine(), platform.machine()),
+        architecture=get_go_architecture(),
         kernel_version=config.kernel_version or platform.release(),
         os_image=config.os_image or _read_os_name(),
         node_ip=node_ip or config.node_ip,
