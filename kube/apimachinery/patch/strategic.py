@@ -204,7 +204,7 @@ def _merge_list(
     held: list[Any], patch: list[Any], schema: PatchSchema, name: str, *, deletes: bool
 ) -> list[Any]:
     child = schema.field_schema(name)
-    if _get_patch_strategy(schema, name) != MERGE:
+    if _get_patch_strategy(schema, name) != MERGE and not deletes:
         return patch
     if not held and not patch:
         return held

@@ -407,3 +407,10 @@ def test_nesting_is_bounded():
         strategic.apply_strategic_merge_patch({}, deep, SPEC)
     while deep:  # taken apart here: the interpreter would recurse
         deep = deep.pop("labels")
+
+
+def test_items_are_deleted_from_a_list_without_a_merge_strategy():
+    patch = {"$deleteFromPrimitiveList/args": ["b"]}
+    assert strategic.apply_strategic_merge_patch({"args": ["a", "b"]}, patch, strategic.UNTYPED) == {
+        "args": ["a"]
+    }
