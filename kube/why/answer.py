@@ -21,6 +21,10 @@ from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, simulate_command
+from kube.kubelet.container import all_containers
+from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
 from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
@@ -66,6 +70,8 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     """Messages about objects that could not be read."""
     simulated: bool = False
     """Whether the pod's node is simulated, which means that its containers don't really run."""
+    commands_not_run: tuple[str, ...] = ()
+    """The simulated containers whose command is not interpreted, so that their exit code says nothing about it."""
 
 
 class Answer(Struct, frozen=True, rename="camel"):
@@ -221,7 +227,22 @@ async def _explain_pod(
         decision=made,
         notes=tuple(notes),
         simulated=evidence.node is not None and is_simulated(evidence.node),
+        commands_not_run=tuple(_iter_commands_not_run(pod)),
     )
+
+
+def _iter_commands_not_run(pod: Pod) -> Iterator[str]:
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    simulated = {
+        each.name
+        for each in statuses
+        if each.container_id.startswith("simulated:") and PROGRAM_ID_PREFIX not in each.container_id
+    }
+    for container in all_containers(pod.spec):
+        if container.name in simulated and (command := (*container.command, *container.args)):
+            effects = simulate_command(command, tuple(iter_statically_known_env_vars(pod, container)))
+            if effects is None or effects is PROBABLY_ENDLESS:
+                yield container.name
 
 
 async def _redact_findings(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:

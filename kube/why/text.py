@@ -65,6 +65,11 @@ def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
     )
     if pod.simulated:
         yield from _wrap("The pod is simulated: its node runs no images.", width)
+    for name in pod.commands_not_run:
+        yield from _wrap(
+            f"The command of the container {name} was not run, so its state and exit code say nothing about it.",
+            width,
+        )
     yield from _format_findings(pod.findings, width)
     if pod.decision is not None:
         said, held_back = pod.decision.explanation.message, pod.decision.held_back

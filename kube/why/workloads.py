@@ -100,7 +100,9 @@ async def explain_workload(
     succeeded = _count_succeeded_pods(obj, pods) if resource.kind == "Job" else 0
     wanted = _DESIRED_POD_COUNTS[resource.kind](obj, succeeded)
     present = succeeded + sum(map(is_pod_active, pods))
-    findings = await _explain_missing_pods(client, resource.kind, obj, wanted, present)
+    findings = await _explain_missing_pods(
+        client, resource.kind, obj, wanted, present, is_starting=not all(map(is_pod_ready, pods))
+    )
     if resource.kind == "Service" and obj.spec.type == LOAD_BALANCER and not obj.status.load_balancer.ingress:
         findings = (explain_missing_address(obj, await _list_events(client, obj)), *findings)
     made = tuple(
@@ -150,7 +152,7 @@ def _count_succeeded_pods(job: Job, pods: Iterable[Pod]) -> int:
 
 
 async def _explain_missing_pods(
-    client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int
+    client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int, *, is_starting: bool = False
 ) -> tuple[Finding, ...]:
     """Returns why the controller has not created all pods, or why no pods are desired."""
     if not present and kind == "CronJob" and (hindered := await _explain_blocked_cron_job(client, obj)):
@@ -169,7 +171,7 @@ async def _explain_missing_pods(
     if isinstance(obj, Job) and (manager := get_external_controller_name(obj)):
         text = f"{number} The program {manager} creates them, as spec.managedBy says."
         return (Finding("MissingPods", text, f"Check that {manager} runs."),)
-    if present and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
+    if is_starting and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
         return (Finding("MissingPods", f"{number} Each pod is created when those before it are ready."),)
     failures = [each for each in await _list_events(client, obj) if each.reason == "FailedCreate"]
     if failures:

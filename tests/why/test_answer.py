@@ -30,6 +30,7 @@ from kube.apimachinery.quantity import Quantity
 from kube.client.typed import TypedClient
 from kube.why.answer import why
 from kube.why.decision import PRESET_NODE_NAME_MESSAGE
+from kube.why.text import format_answer
 
 LABELS = {"app": "web"}
 JOB = PodTemplateSpec(
@@ -344,3 +345,18 @@ async def test_a_client_that_does_not_know_pod_groups_explains_their_pods():
         await cluster.client.create(Pod(metadata=ObjectMeta(name="web"), spec=spec(scheduling_group=group)))
         answer = await why(TypedClient(cluster.client.transport), "web")
         assert "the pods of a PodGroup get their nodes together" in answer.pod.decision.notes[0]
+
+
+async def test_a_command_that_the_simulated_pod_did_not_run_is_named():
+    containers = (
+        Container(name="plain", image="app", command=("sh", "-cx", "exit 0")),
+        Container(name="ignored", image="app", command=("sh", "-c", "migrate; exit 4")),
+    )
+    async with Cluster(nodes=1) as cluster:
+        await cluster.client.create(
+            Pod(metadata=ObjectMeta(name="task"), spec=PodSpec(containers=containers))
+        )
+        await cluster.client.wait_for("pod", "task", lambda pod: pod.status.phase == "Running")
+        answer = await why(cluster.reader, "pod/task", namespace="default")
+    assert answer.pod.commands_not_run == ("ignored",)
+    assert "container ignored was not run" in " ".join(format_answer(answer, 200))

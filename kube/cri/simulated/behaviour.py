@@ -38,6 +38,8 @@ UNSCRIPTED: Final = "kube-actors.dev/unscripted"
 
 Only a ``strict`` simulation sets it. The listed containers fail, unless they run a host program.
 """
+PROGRAM_ID_PREFIX: Final = "program-"
+"""Marks the ID of a container that runs a host program, which nothing else in the API shows."""
 DEFAULT_RUN_TIME: Final = 1.0
 """How many seconds a simulated container runs by default if its restartPolicy is not Always. It has to exit
 so that Jobs can complete.

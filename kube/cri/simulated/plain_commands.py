@@ -1,7 +1,7 @@
 """Interprets simple shell commands, so that a simulated container sleeps, prints and exits as its command
 says. Does no I/O.
 
-The supported commands are ``sleep``, ``echo``, ``touch``, ``exit``, ``true``, ``false`` and ``:``. A shell
+The supported commands are ``sleep``, ``echo``, ``touch``, ``exit``, ``set``, ``true``, ``false`` and ``:``. A shell
 script may join them with ``;``, ``&&`` or newlines, and may use ``if``. A script with an infinite loop runs
 forever. Any other command has no effect.
 """
@@ -10,12 +10,13 @@ import operator
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
+from itertools import pairwise
 from math import inf
 from typing import Final, NamedTuple
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values
-from kube.cri.simulated.transcript import is_sh_dash_c_command, is_shell
+from kube.cri.simulated.transcript import parse_shell_options, parse_shell_script
 
 MAX_SCRIPT: Final = 4096
 _STATEMENT_SEPARATORS: Final = (";", "&&")
@@ -54,6 +55,10 @@ class CommandEffects(NamedTuple):
     touched: tuple[str, ...] = ()
 
 
+PROBABLY_ENDLESS: Final = CommandEffects(inf, 0, ())
+"""The result for a script that is not supported, but seems to run forever."""
+
+
 class _UnsupportedCommandError(Exception):
     """The command has a part that this module does not understand."""
 
@@ -71,21 +76,20 @@ def simulate_command(
     """
     if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
         return CommandEffects(inf, 0, ())
-    is_script = is_sh_dash_c_command(command) and len(command[2]) <= MAX_SCRIPT
+    shell = parse_shell_script(command)
+    if shell is not None and len(shell.operands[0]) > MAX_SCRIPT:
+        return None
     try:
-        if is_script:
-            script, known = command[2], dict(variables)
+        if shell is not None:
+            script = shell.operands[0]
+            known = dict(variables)
             if (branches := _IF_STATEMENT_PATTERN.fullmatch(script)) is not None:
                 script = branches[2] if _evaluate_test(branches[1], known, files) else branches[3] or ""
-            return _simulate_statements(_split_statements(script.strip(), known))
+            return _simulate_statements(list(_split_statements(script.strip(), known)), shell.letters)
         is_program = command[0].rpartition("/")[2] in ("sleep", "echo", "true", "false")
-        return (
-            _simulate_statements(iter([("", list(command))]))
-            if is_program and not is_shell(command)
-            else None
-        )
+        return _simulate_statements([("", list(command))], set()) if is_program else None
     except (_UnsupportedCommandError, ValueError):  # ValueError means an unclosed quote or an invalid number
-        return CommandEffects(inf, 0, ()) if is_script and _runs_forever(command[2]) else None
+        return PROBABLY_ENDLESS if shell and _runs_forever(shell.operands[0]) else None
 
 
 def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bool:
@@ -120,10 +124,11 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
     """Yields (preceding separator, words) for each statement. Raises _UnsupportedCommandError."""
     if "'" in script and "$" in script:  # not supported, as single quotes suppress variable expansion
         raise _UnsupportedCommandError
-    for line in script.splitlines():
+    sign = ";"
+    for line in script.replace("\\\n", "").splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True
-        sign, words = ";", list[str]()
+        words = list[str]()
         for token in lexer:
             if token in _STATEMENT_SEPARATORS:
                 yield sign, words
@@ -132,7 +137,9 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
                 raise _UnsupportedCommandError
             else:
                 words.append(_expand_variables(token, variables))
-        yield sign, words
+        if words:  # otherwise, an && continues on the next line
+            yield sign, words
+            sign = ";"
 
 
 def _expand_variables(word: str, variables: Mapping[str, str]) -> str:
@@ -150,13 +157,14 @@ def _lookup_variable(found: re.Match[str], variables: Mapping[str, str]) -> str:
     return variables[name]
 
 
-def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> CommandEffects:
+def _simulate_statements(statements: list[tuple[str, list[str]]], options: set[str]) -> CommandEffects:
     """Computes the effects of the statements. Raises _UnsupportedCommandError or ValueError."""
     output: list[tuple[float, str]] = []
     touched: list[str] = []
     time, code = 0.0, 0
     end: tuple[float, int] | None = None
-    for sign, words in statements:  # also scan statements after `exit`, to detect unsupported commands
+    # Also scan the statements after `exit`, to detect unsupported commands.
+    for (sign, words), (next_sign, _) in pairwise([*statements, (";", list[str]())]):
         if not words or (sign == "&&" and code):
             continue
         name, *arguments = words
@@ -178,8 +186,13 @@ def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> Command
                 code = 0
             case "false":
                 code = 1
+            case "set" if arguments:
+                options = parse_shell_options(arguments, options).letters
+                code = 0
             case _:
                 raise _UnsupportedCommandError
+        if code and "e" in options and next_sign != "&&":
+            end = end or (time, code)
     return CommandEffects(*(end or (time, code)), tuple(output), tuple(touched))
 
 

@@ -35,6 +35,7 @@ from kube.cri.interface import (
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
+    PROGRAM_ID_PREFIX,
     UNSCRIPTED,
     BehaviourError,
     ContainerRunBehaviour,
@@ -219,8 +220,9 @@ class SimulatedRuntime:
             raise NotFoundError(f"no sandbox {sandbox_id} is ready")
         default = self._get_default_behaviour(config)
         behaviour = self._resolve_behaviour(pod, config, default)
+        is_program = self._programs is not None and self._programs.find_image_rule(config.image) is not None
         status = ContainerStatus(
-            id=f"{self._rng.getrandbits(256):064x}",
+            id=f"{PROGRAM_ID_PREFIX if is_program else ''}{self._rng.getrandbits(256):064x}",
             name=config.name,
             attempt=config.attempt,
             state=ContainerState.CREATED,
@@ -231,7 +233,7 @@ class SimulatedRuntime:
         )
         container = self._containers[status.id] = SimulatedContainer(pod, status, behaviour, default)
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
-        if self._programs is not None and self._programs.find_image_rule(config.image) is not None:
+        if is_program:
             container.config = config
         pod.containers.insert(0, container)
         pod.view = None

@@ -12,7 +12,7 @@ output. docs/guides/scripted-pods.md describes all forms.
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from kube.base.cache import memoize
@@ -79,8 +79,8 @@ def find_command_steps(
     command ``sh -c X`` also matches an entry for ``X``.
     """
     texts = [" ".join(command)]
-    if is_sh_dash_c_command(command):
-        texts.append(" ".join(_split_words(command[2])))
+    if shell := parse_shell_script(command):
+        texts.append(" ".join(_split_words(shell.operands[0])))
     for answer in answers:
         if any(matches_wildcard(answer.command, text) for text in texts):
             return answer.steps
@@ -94,9 +94,33 @@ def _split_words(line: str) -> list[str]:
         return line.split()
 
 
-def is_sh_dash_c_command(command: Sequence[str]) -> bool:
-    """Returns whether the command is ``sh -c SCRIPT``."""
-    return len(command) == 3 and is_shell(command) and command[1] in ("-c", "-ec", "-lc")
+class ShellOptions(NamedTuple):
+    letters: set[str]
+    """The options that are switched on, such as ``e`` for ``-e`` and ``-o errexit``."""
+    operands: Sequence[str]
+
+
+def parse_shell_options(arguments: Sequence[str], letters: Iterable[str] = ()) -> ShellOptions:
+    """Parses the arguments of a shell or of ``set``. ``letters`` are the options that are on already."""
+    found = set(letters)
+    rest = list(arguments)
+    while rest and re.fullmatch(r"[-+][A-Za-z]+|--(login|noprofile|norc|posix|verbose|)", rest[0]):
+        option = rest.pop(0)
+        if option == "--":
+            break
+        for letter in "" if option.startswith("--") else option[1:]:
+            name = rest.pop(0) if letter in "oO" and rest else letter
+            switch = found.add if option.startswith("-") else found.discard
+            switch({"errexit": "e", "noexec": "n"}.get(name, name))
+    return ShellOptions(found, rest)
+
+
+def parse_shell_script(command: Sequence[str]) -> ShellOptions | None:
+    """Recognizes ``sh -c SCRIPT`` with any other options. The script is the first operand."""
+    if command and command[0].rpartition("/")[2] in ("env", "busybox"):
+        command = command[1:]
+    found = parse_shell_options(command[1:])
+    return found if is_shell(command) and found.operands and found.letters & {"c", "n"} == {"c"} else None
 
 
 def is_shell(command: Sequence[str]) -> bool:

@@ -98,3 +98,20 @@ def test_branches(script, number, expected):
 )
 def test_other_commands_have_no_effect(command):
     assert simulate_command(command, VARIABLES) is None
+
+
+@pytest.mark.parametrize(
+    ("flags", "script", "code"),
+    [
+        ("-cx", "exit 4", 4),
+        ("--login -c --", "exit 4", 4),
+        ("-euo pipefail -c", "false; true", 1),
+        ("-o errexit -c", "false; true", 1),
+        ("-c", "set -ex\nfalse\ntrue", 1),
+        ("-ec", "set +e; false; true", 0),
+        ("-ec", "false && true; true", 0),
+        ("-c", "false &&\n true", 1),
+    ],
+)
+def test_the_exit_code_is_that_of_bash_with_these_options(flags, script, code):
+    assert simulate_command(("bash", *flags.split(), script, "name")).exit_code == code
