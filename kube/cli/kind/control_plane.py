@@ -28,6 +28,12 @@ _ENVTEST_ONLY_FLAGS: Final = (
     *("service-cluster-ip-range", "emulated-version", "kubernetes-version", "nodes", "controllers", "other-issuer"),
 )  # fmt: skip
 """Flags of the envtest replacement that would contradict the rest of a kind file."""
+_KUBEADM_FILES: Final = {
+    "service-account-signing-key-file": ("sa.key",),
+    "service-account-key-file": ("sa.key", "sa.pub"),
+    "client-ca-file": ("ca.crt",),
+}
+"""Files in /etc/kubernetes/pki that kubeadm creates. Without these flags, the cluster uses its own equivalents."""
 
 
 class _Volume(msgspec.Struct, rename="camel"):
@@ -60,7 +66,7 @@ def build_api_server_settings(
             if name == "audit-log-path":
                 values = [_find_audit_log(find_file, each, audit_log) for each in values]
             elif name.replace("_", "-") in files:
-                values = [str(find_file(each)) for each in values]
+                values = list(_find_flag_files(find_file, name, values))
         arguments += [f"--{name}={each}" for each in values if name != "feature-gates"]
     try:
         with apiserver.make_context("kube-apiserver", arguments) as context:
@@ -73,6 +79,15 @@ def build_api_server_settings(
 
 def _parse_repeated_flag(value: object) -> list[str]:
     return [format_value(each) for each in (value if isinstance(value, tuple) else (value,))]
+
+
+def _find_flag_files(find_file: Callable[[str], Path], flag: str, paths: list[str]) -> Iterator[str]:
+    for path in paths:
+        try:
+            yield str(find_file(path))
+        except ValueError:
+            if path not in (f"/etc/kubernetes/pki/{name}" for name in _KUBEADM_FILES.get(flag, ())):
+                raise
 
 
 def _find_audit_log(find_file: Callable[[str], Path], path: str, default: Path) -> str:

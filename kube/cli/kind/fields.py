@@ -29,6 +29,9 @@ _HARMLESS_FIELDS_BY_REASON: Final = {
         KubeletConfiguration.failCgroupV1 KubeletConfiguration.image*GC* KubeletConfiguration.containerLog* KubeletConfiguration.*ImagePulls
         KubeletConfiguration.registryPullQPS KubeletConfiguration.registryBurst *.kubeletExtraArgs.cgroup-* *.kubeletExtraArgs.fail-swap-on
         *.kubeletExtraArgs.image-gc-* *.kubeletExtraArgs.container-log-* *.kubeletExtraArgs.serialize-image-pulls""",
+    "the kubelets keep their own timeouts and rate limits": """KubeletConfiguration.runtimeRequestTimeout
+        KubeletConfiguration.streamingConnectionIdleTimeout KubeletConfiguration.eventRecordQPS KubeletConfiguration.eventBurst
+        *.kubeletExtraArgs.runtime-request-timeout *.kubeletExtraArgs.streaming-connection-idle-timeout *.kubeletExtraArgs.event-*""",
     "real nodes keep their own eviction thresholds": "KubeletConfiguration.evictionHard.*fs.*",
     "Services work with nftables": "KubeProxyConfiguration.mode KubeProxyConfiguration.conntrack.* KubeProxyConfiguration.ipvs.*",
     "kubeadm does not run, and the control plane has no images": """*.imageRepository *.imageTag *.timeouts.* *.timeoutForControlPlane

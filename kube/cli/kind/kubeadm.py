@@ -5,6 +5,7 @@ Source: pkg/cluster/internal/kubeadm and pkg/internal/patch of kind.
 
 import re
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any, Final
 
 from kube.apimachinery.config_files import ConfigFile, FieldError, Path
@@ -34,7 +35,8 @@ def patch_node_config(config: KindConfig, index: int, version: str) -> Fields:
 
     The first control-plane node configures the control plane and all kubelets. The others only join.
     """
-    node, documents = config.nodes[index], _generate_documents(config)
+    node = config.nodes[index]
+    documents = _generate_documents(config, node.labels)
     is_init = node is config.init_node
     used = [kind for kind in documents if (kind == "JoinConfiguration") != is_init]
     defaults, origins = _flatten_documents(documents, used), dict[str, Path]()
@@ -48,7 +50,13 @@ def patch_node_config(config: KindConfig, index: int, version: str) -> Fields:
             _warn_skipped(at, f"its {kind} has {api_version}, and Kubernetes {version} gets {expected}")
         else:
             before = _flatten_documents(documents, [kind])
-            documents[kind] = _apply_patch(documents[kind], patch, at, has_lists=expected.endswith("v1beta4"))
+            documents[kind] = _apply_patch(
+                documents[kind],
+                patch,
+                at,
+                has_lists=expected.endswith("v1beta4"),
+                is_versioned=bool(api_version),
+            )
             after = _flatten_documents(documents, [kind])
             origins |= {name: at for name in before | after if before.get(name) != after.get(name)}
     values = _flatten_documents(documents, used)
@@ -74,14 +82,19 @@ def _api_version(kind: str, version: str) -> str:
     }.get(kind, f"kubeadm.k8s.io/{kubeadm}")
 
 
-def _generate_documents(config: KindConfig) -> dict[str, Any]:
+def _generate_documents(config: KindConfig, labels: Mapping[str, str]) -> dict[str, Any]:
     """Returns the documents by kind, with the fields that patches refer to. Flags are in kind's order."""
     network = config.networking
     pods, services = _SUBNETS[network.ip_family or "ipv4"]
     gates = {"feature-gates": _format_pairs(config.feature_gates)} if config.feature_gates else {}
-    node = {"nodeRegistration": {"kubeletExtraArgs": {"node-ip": "", "provider-id": "", "node-labels": ""}}}
+    flags = {"node-ip": "", "provider-id": "", "node-labels": _format_pairs(labels)}
+    node = {
+        "nodeRegistration": {"criSocket": "unix:///run/containerd/containerd.sock", "kubeletExtraArgs": flags}
+    }
+    component_gates = {"featureGates": dict(config.feature_gates)} if config.feature_gates else {}
     return {
         "ClusterConfiguration": {
+            "clusterName": "",
             "apiServer": {
                 "certSANs": ["localhost", network.api_server_address or "127.0.0.1"],
                 "extraArgs": {"runtime-config": _format_pairs(config.runtime_config), **gates},
@@ -97,12 +110,16 @@ def _generate_documents(config: KindConfig) -> dict[str, Any]:
         "JoinConfiguration": node,
         "KubeletConfiguration": {
             "cgroupDriver": "systemd",
+            "cgroupRoot": "/kubelet",
+            **component_gates,
             "failSwapOn": False,
             "imageGCHighThresholdPercent": 100,
             "evictionHard": {"nodefs.available": "0%", "nodefs.inodesFree": "0%", "imagefs.available": "0%"},
         },
         "KubeProxyConfiguration": {
             "mode": network.kube_proxy_mode or "iptables",
+            **component_gates,
+            "iptables": {"minSyncPeriod": "1s"},
             "conntrack": {"maxPerCore": 0},
         },
     }
@@ -133,13 +150,16 @@ def _parse_patch(text: str, at: Path, form: type[Any]) -> Any:
         raise FieldError(str(at[0]), f"in this patch: {error}", *at[1:]) from None
 
 
-def _apply_patch(document: Any, patch: Any, at: Path, *, has_lists: bool) -> Any:
+def _apply_patch(document: Any, patch: Any, at: Path, *, has_lists: bool, is_versioned: bool) -> Any:
     """Returns the patched document. Flags are kept as mappings, but in v1beta4 a JSON patch sees lists."""
     try:
         if isinstance(patch, list):
             written = _convert_flags(document, _flags_to_list) if has_lists else document
             return _convert_flags(apply_json_patch(written, patch), _flags_to_mapping)
-        patched: Any = apply_merge_patch(document, _convert_flags(patch, _flags_to_mapping))
+        convert = (
+            partial(_read_merged_flags, at, is_versioned=is_versioned) if has_lists else _flags_to_mapping
+        )
+        patched: Any = apply_merge_patch(document, _convert_flags(patch, convert))
     except ValueError as error:
         raise FieldError(str(at[0]), f"this patch does not apply: {error}", *at[1:]) from None
     # kind adds the names of a merge patch to those that are already there.
@@ -147,6 +167,17 @@ def _apply_patch(document: Any, patch: Any, at: Path, *, has_lists: bool) -> Any
     if isinstance(old, list) and isinstance(new, list):
         return apply_merge_patch(patched, {"apiServer": {"certSANs": old + new}})
     return patched
+
+
+def _read_merged_flags(at: Path, flags: Any, *, is_versioned: bool) -> dict[str, Any]:
+    """Reads the flags of a merge patch for v1beta4. An empty section removes nothing, and a flag's last value wins."""
+    if is_versioned and flags and isinstance(flags, dict):
+        _warn_skipped((*at, "extraArgs"), "in v1beta4, flags are a list of entries with name and value")
+        return {}
+    return {
+        name: value[-1] if isinstance(value, tuple) else value
+        for name, value in (_flags_to_mapping(flags) or {}).items()
+    }
 
 
 def _convert_flags(tree: Any, convert: Callable[[Any], Any]) -> Any:

@@ -51,7 +51,11 @@ def build_kubelet_fields(
         own, flags + "feature-gates"
     )
     warn(list_component_gate_warnings("the kubelet's feature gates", gates, settings))
-    labels = node.labels | take_flag("node-labels", _parse_pairs, dict[str, str]())
+    labels = dict(node.labels)
+    if flags + "node-labels" in own.origins:
+        labels = take_flag("node-labels", _parse_pairs, dict[str, str]())
+        if lost := sorted(node.labels.keys() - labels.keys()):
+            warn([f"as in kind, the patch of node-labels replaces the node's labels {', '.join(lost)}"])
     taints = shared.take(_KUBELET + "registerWithTaints", _parse_taints, list[Taint]())
     if node.role == "worker":
         taints = own.take(registration + "taints", _parse_taints, list[Taint]()) or taints

@@ -51,12 +51,12 @@ def test_a_single_node_runs_pods(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize("flags", ["{node-labels: 'a=b,c=d'}", "[{name: node-labels, value: 'a=b,c=d'}]"])
-def test_labels_come_from_the_node_and_its_patches(flags: str) -> None:
+def test_a_patch_replaces_the_labels_of_the_node(flags: str) -> None:
     patch = f"{{kind: JoinConfiguration, nodeRegistration: {{kubeletExtraArgs: {flags}}}}}"
     text = f'kubeadmConfigPatches: ["{patch}"]\nnodes: [{{}}, {{role: worker, labels: {{e: 1}}}}]'
     first, worker = translate(text)["nodes"]
     assert "a" not in first.labels
-    assert worker.labels == {"a": "b", "c": "d", "e": "1"}
+    assert worker.labels == {"a": "b", "c": "d"}
 
 
 def test_the_taints_of_a_patch_replace_that_of_the_control_plane() -> None:
@@ -237,3 +237,39 @@ def test_the_options_of_kube_kind_override_the_file() -> None:
     text = "featureGates: {WatchList: true}\nnodes: [{image: 'kindest/node:v1.33.1'}]"
     found = translate(text, kubernetes_version="1.35", feature_gates={"WatchList": False})
     assert (found["kubernetes_version"], found["feature_gates"]) == ("1.35", {"WatchList": False})
+
+
+def test_the_patches_of_a_node_come_after_those_of_the_cluster() -> None:
+    cluster, node = (patches(f"kind: KubeletConfiguration, maxPods: {count}") for count in (7, 9))
+    assert translate(f"{cluster}\nnodes: [{{{node}}}]")["nodes"][0].capacity["pods"] == "9"
+
+
+@pytest.mark.parametrize(
+    ("version", "flags", "label"),
+    [
+        ("null", "[{name: node-labels, value: a=a}, {name: node-labels, value: b=b}]", "b"),
+        ("kubeadm.k8s.io/v1beta4", "{node-labels: b=b}", "own"),
+        ("null", "null", "own"),
+    ],
+    ids=["the last one wins", "mapping in v1beta4", "empty section"],
+)
+def test_flags_are_merged_as_kind_does(version: str, flags: str, label: str) -> None:
+    patch = patches(
+        f"apiVersion: {version}, kind: JoinConfiguration, nodeRegistration: {{kubeletExtraArgs: {flags}}}"
+    )
+    assert list(
+        translate(f"{patch}\nnodes: [{{}}, {{role: worker, labels: {{own: x}}}}]")["nodes"][1].labels
+    ) == [label]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        api_flags("{service-account-signing-key-file: /etc/kubernetes/pki/sa.key}"),
+        patches("kind: KubeletConfiguration, runtimeRequestTimeout: 45s"),
+        "kubeadmConfigPatchesJSON6902: [{group: kubeproxy.config.k8s.io, version: v1alpha1, kind: KubeProxyConfiguration, patch: '[{op: replace, path: /iptables/minSyncPeriod, value: 0s}]'}]",
+    ],
+    ids=["key of kubeadm", "timeout", "field of the template"],
+)
+def test_a_harmless_patch_changes_no_setting(text: str) -> None:
+    assert translate(text) == translate("")
