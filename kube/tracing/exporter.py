@@ -14,7 +14,6 @@ from kube.base.cache import estimate_size_bytes
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.tracing.otlp import encode_export_request
 from kube.tracing.receivers import ExportError, Receiver
 from kube.tracing.tracer import Span
 
@@ -82,9 +81,7 @@ class SpanExporter:
             self._full.clear()
             batch = tuple(islice(self._waiting, MAX_SPANS_PER_BATCH))
             try:
-                self._log_export_failure_once(
-                    await self._receiver.send(encode_export_request(batch, self._resource_attributes))
-                )
+                self._log_export_failure_once(await self._receiver.send(batch, self._resource_attributes))
             except ExportError as error:
                 self._log_export_failure_once(str(error))
                 if error.is_retryable and not self._closing.is_set():

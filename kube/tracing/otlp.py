@@ -15,7 +15,7 @@ from kube.base.wire.protowire import (
 from kube.tracing.context import SpanContext
 from kube.tracing.tracer import Span
 
-_SERVER_SPAN_SERVICES: Final = ("apiserver", "etcd")
+SERVER_SPAN_SERVICES: Final = ("apiserver", "etcd")
 """The services whose spans have kind SERVER, because they handle requests. All other services react to watch events."""
 _SPAN_KIND_INTERNAL: Final = 1
 _SPAN_KIND_SERVER: Final = 2
@@ -42,7 +42,7 @@ def _encode_span(span: Span) -> bytes:
         encode_bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
         _encode_string(5, span.name),
         encode_number_field(
-            6, _SPAN_KIND_SERVER if span.service in _SERVER_SPAN_SERVICES else _SPAN_KIND_INTERNAL
+            6, _SPAN_KIND_SERVER if span.service in SERVER_SPAN_SERVICES else _SPAN_KIND_INTERNAL
         ),
         field_tag(7, FIXED64) + pack("<Q", span.start),
         field_tag(8, FIXED64) + pack("<Q", span.end),

@@ -1,22 +1,26 @@
-"""Sends encoded spans to an OTLP receiver over HTTP or gRPC.
+"""Sends spans to an OTLP receiver over HTTP or gRPC, or to Zipkin.
 
 The semantics follow the OpenTelemetry Protocol Specification.
 """
 
 import gzip
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from typing import Any, Final, Protocol
 
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.wire.protowire import Value, WireError, iter_fields
+from kube.tracing import zipkin
 from kube.tracing.configuration import is_http_endpoint
 from kube.tracing.environment import DEFAULTS, ExportSettings
+from kube.tracing.otlp import encode_export_request
+from kube.tracing.tracer import Span
 
 _RETRY_INFO_TYPE_URL: Final = b"type.googleapis.com/google.rpc.RetryInfo"
 _HTTP_EXPORT_PATH: Final = "/v1/traces"
+_ZIPKIN_PATH: Final = "/api/v2/spans"
 _GRPC_EXPORT_METHOD: Final = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 _RETRYABLE_STATUS: Final = (429, 502, 503, 504)
 _RETRYABLE_CODES: Final = (
@@ -36,15 +40,18 @@ class ExportError(Exception):
     ``retry_after`` is the delay in seconds that the receiver requested before the next attempt.
     """
 
-    def __init__(self, message: str, *, is_retryable: bool, retry_after: float = 0.0) -> None:
+    def __init__(
+        self, message: str, *, is_retryable: bool, retry_after: float = 0.0, status: int = 0
+    ) -> None:
         super().__init__(message)
+        self.status = status
         self.retry_after = retry_after
         self.is_retryable = is_retryable
 
 
 class Receiver(Protocol):
-    async def send(self, request: bytes) -> str:
-        """Sends an export request. Returns the receiver's message if it rejected some spans, otherwise "".
+    async def send(self, spans: Sequence[Span], attributes: Mapping[str, str]) -> str:
+        """Sends spans with these resource attributes. Returns the receiver's message if it rejected some spans, otherwise "".
         Raises ExportError.
         """
 
@@ -62,31 +69,55 @@ class HTTPReceiver:
         self._aiohttp = aiohttp
         self._settings = settings
         base = endpoint.rstrip("/")
-        self._url = base if base.endswith(_HTTP_EXPORT_PATH) else f"{base}{_HTTP_EXPORT_PATH}"
+        paths = (_HTTP_EXPORT_PATH, _ZIPKIN_PATH)
+        self._urls = [base] if base.endswith(paths) else [base + each for each in paths]
+        """The candidates, until one of them has accepted a request."""
         self._session: aiohttp.ClientSession | None = None
 
-    async def send(self, request: bytes) -> str:
+    async def send(self, spans: Sequence[Span], attributes: Mapping[str, str]) -> str:
+        missing = []
+        for url in self._urls:
+            try:
+                if url.endswith(_ZIPKIN_PATH):
+                    message = await self._post(
+                        url, zipkin.encode_spans(spans, attributes), "application/json"
+                    )
+                else:
+                    message = await self._post(
+                        url, encode_export_request(spans, attributes), "application/x-protobuf"
+                    )
+            except ExportError as error:
+                if error.status not in (404, 405):
+                    raise
+                missing.append(error)
+            else:
+                self._urls = [url]
+                return message
+        raise missing[0]
+
+    async def _post(self, url: str, request: bytes, content_type: str) -> str:
         aiohttp, settings = self._aiohttp, self._settings
         if self._session is None:
             self._session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=settings.timeout))
-        headers = {**settings.headers, "content-type": "application/x-protobuf"}
+        headers = {**settings.headers, "content-type": content_type}
         if settings.gzip:
             request, headers["content-encoding"] = gzip.compress(request, 1, mtime=0), "gzip"
         try:
             async with self._session.post(
-                self._url, data=request, headers=headers, allow_redirects=False
+                url, data=request, headers=headers, allow_redirects=False
             ) as response:
                 body = await read_at_most(response.content, 4096)
                 if response.status < 300:  # Zipkin responds with 202
                     return _partial_success_message(body)
                 raise ExportError(
-                    f"{self._url} answers {response.status} {response.reason}",
+                    f"{url} answers {response.status} {response.reason}",
                     is_retryable=response.status in _RETRYABLE_STATUS,
                     retry_after=_parse_retry_after(response.headers),
+                    status=response.status,
                 )
         except TimeoutError:
             raise ExportError(
-                f"{self._url} did not respond within {settings.timeout:g} s", is_retryable=True
+                f"{url} did not respond within {settings.timeout:g} s", is_retryable=True
             ) from None
         except ValueError as error:  # for example, credentials in both the URL and a header
             raise ExportError(str(error), is_retryable=False) from None
@@ -94,7 +125,7 @@ class HTTPReceiver:
             number = getattr(error, "errno", None)
             is_errno = (number or 0) > 0 and not isinstance(error, aiohttp.ClientSSLError)
             why = os.strerror(number).lower() if number and is_errno else str(error)
-            raise ExportError(f"{self._url}: {why}", is_retryable=True) from None
+            raise ExportError(f"{url}: {why}", is_retryable=True) from None
 
     async def aclose(self) -> None:
         if self._session is not None:
@@ -114,7 +145,8 @@ class GRPCReceiver:
         self._grpc = grpc
         self._channel: Any = None
 
-    async def send(self, request: bytes) -> str:
+    async def send(self, spans: Sequence[Span], attributes: Mapping[str, str]) -> str:
+        request = encode_export_request(spans, attributes)
         if self._channel is None:
             compression = self._grpc.Compression.Gzip if self._settings.gzip else None
             self._channel = self._grpc.aio.insecure_channel(self._endpoint, compression=compression)

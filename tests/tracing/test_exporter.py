@@ -4,6 +4,8 @@ import asyncio
 from socket import socket
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer as Server
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.base.chance import SeededRandom
@@ -183,3 +185,23 @@ def test_the_configuration(text: str, error: str):
     except ConfigurationError as problem:
         found = str(problem)
     assert found == (error and f"tracing.yaml:3: {error}")
+
+
+@pytest.mark.parametrize("path", ["", "/api/v2/spans"])
+async def test_a_server_with_only_the_api_of_zipkin_gets_its_json(path: str):
+    received = []
+
+    async def receive(request: web.Request) -> web.Response:
+        received.extend(await request.json())
+        return web.Response(status=202)
+
+    application = web.Application()
+    application.router.add_post("/api/v2/spans", receive)
+    async with Server(application) as server:
+        receiver = create_span_receiver(str(server.make_url(path)))
+        await receiver.send([span()], {"team": "a"})
+        await receiver.aclose()
+    (found,) = received
+    assert (found["traceId"], found["id"], found["parentId"]) == (f"{1:032x}", f"{2:016x}", f"{3:016x}")
+    assert found["localEndpoint"] == {"serviceName": "apiserver"}
+    assert found["tags"] == {"team": "a", "code": "200", "error": "broken", "link.traceId": f"{6:032x}"}
