@@ -128,6 +128,15 @@ async def test_a_browser_follows_the_cluster() -> None:
         await browser.until(
             "document.querySelector('.happened')?.textContent.includes(arguments[0])", HOSTILE
         )
+        # Events of one second are in the order in which they were recorded, not in that of their arrival.
+        second = int(SystemClock().now()) + 3600
+        for step in (2, 3, 1):
+            metadata = ObjectMeta(name=f"crash.{second * 10**9 + step * 10**6:x}", namespace="default")
+            stamp = time_from_unix_seconds(second)
+            await client.create(
+                Event(metadata=metadata, involved_object=involved, reason=f"Step{step}", last_timestamp=stamp)
+            )
+        await browser.until("/Step3.*Step2.*Step1/.test(document.querySelector('.happened').textContent)")
         await client.delete(Pod, "crash")
         await browser.until("/pod is deleted/.test(document.querySelector('.why')?.textContent)")
         await browser.press("Escape")

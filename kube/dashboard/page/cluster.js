@@ -22,12 +22,15 @@ export function podsOf(name) {
   return onNode.get(name) ?? new Set();
 }
 
+/** Compares two events. Their ages are rounded, so they can't give the order. */
+export const newestFirst = (one, other) => other.seen - one.seen || other.version - one.version;
+
 /** The newest events of an object. */
 export function eventsOf({ kind, namespace, name }, most) {
   const object = `${kind.toLowerCase()}/${name}`;
   const where = namespace || "default";
   const found = [...events.values()].filter((each) => each.name === object && each.namespace === where);
-  return found.sort((one, other) => other.time - one.time).slice(0, most);
+  return found.sort(newestFirst).slice(0, most);
 }
 
 /**
@@ -40,7 +43,7 @@ export function start(onChange, onConnection) {
   const kinds = [
     ["nodes", nodes, node, { includeObject: "Object" }],
     ["pods", pods, pod, { includeObject: "Object" }],
-    ["events", events, event, { most: MOST_EVENTS }],
+    ["events", events, event, { most: MOST_EVENTS, includeObject: "Object" }],
   ];
   return Promise.all(
     kinds.map(([plural, items, convert, options]) =>
@@ -153,7 +156,17 @@ function node(row, { metadata: { uid, name, labels, creationTimestamp }, spec, s
   };
 }
 
-function event(row, { metadata: { uid, namespace } }) {
+/** When an event last happened, in microseconds of the cluster's clock. */
+function lastSeen({ metadata, series, lastTimestamp, eventTime }) {
+  const stamp = series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp;
+  const time = 1000 * Date.parse(stamp);
+  // Most timestamps have whole seconds, but a recorder ends the name with the nanoseconds of the first occurrence.
+  const exact = Number.parseInt(metadata.name.split(".").at(-1), 16) / 1000;
+  return Math.abs(exact - time) < 1e6 ? exact : time;
+}
+
+function event(row, object) {
+  const { uid, namespace, resourceVersion } = object.metadata;
   return {
     kind: "Event",
     uid,
@@ -164,6 +177,8 @@ function event(row, { metadata: { uid, namespace } }) {
     message: row.Message.trim(),
     count: row.Count,
     time: before(row["Last Seen"]),
+    seen: lastSeen(object),
+    version: Number(resourceVersion),
     key: sortable(`${namespace}/${row.Object}`),
     text: `${namespace}/${row.Object} ${row.Reason} ${row.Message}`.toLowerCase(),
   };

@@ -1,6 +1,6 @@
 // What the main list shows: pods, nodes or events. The map shows the nodes in its own way.
 
-import { events, HEALTH, nodes, pods, podsOf } from "./cluster.js";
+import { events, HEALTH, newestFirst, nodes, pods, podsOf } from "./cluster.js";
 import { age, byName, count, make, setText } from "./dom.js";
 
 const byHealth = (one, other) =>
@@ -88,8 +88,8 @@ const EVENTS = {
   height: 36,
   states: { failing: "warnings", running: "normal" },
   columns: Object.entries({
-    Latest: byTime,
-    Reason: (one, other) => one.reason.localeCompare(other.reason) || byTime(one, other),
+    Latest: newestFirst,
+    Reason: (one, other) => one.reason.localeCompare(other.reason) || newestFirst(one, other),
     Object: byName,
     Message: null,
   }),
