@@ -26,9 +26,8 @@ from kube.shake.core.progress import (
     explain_unfinished_fault_trial,
 )
 from kube.shake.core.records import RecordedRun
-from kube.shake.core.report import Finding, Verdict, format_writes_around_fault
+from kube.shake.core.report import Finding, Verdict, format_writes
 from kube.shake.core.scheduling import LOST_RACE_REASON, has_other_pods_pending
-from kube.shake.trial import LOG_LINES
 
 _PLAIN_LISTS_CAVEAT: Final = (
     " The trial ran with KUBE_FEATURE_WatchListClient=false, and the finding depends on it: only an operator "
@@ -198,8 +197,8 @@ class TrialEvaluator:
             trial=str(fault),
             fault=fault.description + _PLAIN_LISTS_CAVEAT * needs_plain_lists,
             differences=found,
-            writes=format_writes_around_fault(run),
-            log=run.log.splitlines()[-LOG_LINES:],
+            writes=format_writes(run),
+            log=run.log.splitlines(),
             replay=self.replay_command(str(fault)),
         )
         self.findings.append(finding)

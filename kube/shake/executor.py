@@ -82,8 +82,7 @@ class TrialExecutor:
         for _ in range(_MAX_ATTEMPTS_ON_LEASE_LOSS):
             async with self.open_trial(fault, test, is_patient=is_patient) as trial:
                 run = await trial.probe_operator(await trial.run(number, observe))
-                is_refused_lease = any(" leases." in each for each in run.refusals)
-                if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or is_refused_lease:
+                if not (run.failure and _LOST_LEASE_LOG_PATTERN.search(run.log)) or run.is_lease_denied:
                     return Execution(run, trial.idle_seconds, trial.build_baseline_failure_error(run))
         raise ShakeSetupError(
             f"the operator has lost its Lease in {_MAX_ATTEMPTS_ON_LEASE_LOSS} runs in a row: if the machine is overloaded, give fewer --jobs"

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery import serializer
-from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.errors import ApiError, NotFoundError, get_error_source
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.patch.merge import create_merge_patch
 from kube.cluster.cluster import Cluster
@@ -225,7 +225,7 @@ async def _await_write_or_none_if_rejected(write: Awaitable[Any]) -> Json | None
     try:
         return without_metadata_and_status(_to_dict(await write))
     except ApiError as error:
-        if error.code not in _REJECTION_STATUS_CODES and "denied the request" not in error.message:
+        if error.code not in _REJECTION_STATUS_CODES and get_error_source(error) != "webhook-denial":
             raise
     return None
 

@@ -117,6 +117,10 @@ class FaultTrialRunner:
         self._samples = SampleTestGenerator((), settings.timeout)
         self._evaluator = self._new_evaluator(())
         self._run_seconds = 0.0
+        self._deadline = inf
+        """When the budget ends, in the event loop's time."""
+        self._cutoff: asyncio.Timeout | None = None
+        """Stops the runs that are still going some time after the budget has ended."""
         self._baseline_findings: dict[PlannedFault, Finding] = {}
         self._announced: set[DifferenceKey] = set()
 
@@ -138,6 +142,11 @@ class FaultTrialRunner:
         """The estimated duration of the planned trials, assuming each takes as long as the latest baseline run."""
         return self.result.planned * self._run_seconds / self._jobs
 
+    def describe_progress(self) -> str:
+        if self.result.planned:
+            return f"{self.result.trials} of {self.result.planned} trials are done"
+        return f"{len(self._baseline_runs)} of {self._settings.runs} runs without faults are done"
+
     async def plan_trials(self) -> Sequence[PlannedFault]:
         """Records the baseline runs and returns the faults that would be tried."""
         async with self._prepare():
@@ -147,12 +156,12 @@ class FaultTrialRunner:
     async def run(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
-        deadline = begin + (self._settings.budget or inf)
+        self._deadline = begin + (self._settings.budget or inf)
         try:
             async with self._prepare():
-                if self._is_serial or not await self._run_trials_during_baseline(deadline):
-                    await self._record_remaining_baseline_runs()
-                    await self._run_fault_trials(self._choose_faults(), deadline)
+                await self._run_within_budget()
+            if not self._baseline_runs:
+                return
             pace, quiet = slowest_operator_timing(self._baseline_runs), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
@@ -174,6 +183,32 @@ class FaultTrialRunner:
         finally:
             self.result.notes += self._noise.suggest_ignores()
             self.result.seconds = round(now() - begin, 1)
+
+    async def _run_within_budget(self) -> None:
+        cutoff = asyncio.timeout_at(
+            self._deadline + self._settings.timeout if self._settings.budget else None
+        )
+        self._cutoff = cutoff
+        try:
+            async with cutoff:
+                if self._is_serial or not await self._run_trials_during_baseline(self._deadline):
+                    await self._record_remaining_baseline_runs()
+                    await self._run_fault_trials(self._choose_faults(), self._deadline)
+        except TimeoutError:
+            if not cutoff.expired():
+                raise
+            self.result.notes.append(
+                f"The runs that outlasted the time budget were stopped: {self.describe_progress()}."
+            )
+            if not self.result.outcomes:
+                record_trial_outcome(self.result, Outcome("all faults", "not run", OUT_OF_BUDGET))
+        finally:
+            self._cutoff = None
+
+    def _count_missing_baseline_runs(self) -> int:
+        """After the budget, no trial will be compared with them, and one run is enough to report the plan."""
+        is_late = asyncio.get_running_loop().time() >= self._deadline
+        return (1 if is_late else self._settings.runs) - len(self._baseline_runs)
 
     def _judge_baseline_run(self, run: RecordedRun) -> None:
         """Records and announces the errors that are new in this run without faults."""
@@ -325,9 +360,12 @@ class FaultTrialRunner:
             raise
         finally:
             decided = {each.trial for each in self.result.outcomes} | impossible
-            for name in map(str, faults):
-                if name not in decided:
-                    record_trial_outcome(self.result, Outcome(name, "not run", reason))
+            is_cut_off = self._cutoff is not None and self._cutoff.expired()
+            for fault in (each for each in faults if str(each) not in decided):
+                outcome = Outcome(str(fault), "not run", OUT_OF_BUDGET if is_cut_off else reason)
+                if is_cut_off and fault not in waiting:  # a bug may be why it took so long
+                    outcome = Outcome(str(fault), "not confirmed", "it was stopped after the time budget")
+                record_trial_outcome(self.result, outcome)
             for finding in self._evaluator.find_refuted_findings():
                 retract_finding(self.result, finding)
             sort_by_plan(self.result, [*map(str, faults)])
@@ -471,7 +509,7 @@ class FaultTrialRunner:
         if not self._baseline_runs:
             await self._record_baseline_run(is_patient=True)
         await self._record_baseline_in_parallel()
-        while len(self._baseline_runs) < self._settings.runs:
+        while self._count_missing_baseline_runs() > 0:
             await self._record_baseline_run()
 
     async def _record_baseline_in_parallel(self) -> bool:
@@ -479,7 +517,7 @@ class FaultTrialRunner:
         on this host.
         """
         try:
-            while not self._is_serial and (missing := self._settings.runs - len(self._baseline_runs)) > 0:
+            while not self._is_serial and (missing := self._count_missing_baseline_runs()) > 0:
                 await _run_concurrently(
                     [self._record_baseline_run() for _ in range(min(missing, self._jobs))]
                 )
@@ -503,6 +541,8 @@ class FaultTrialRunner:
         begin = now()
         error, run = await self._run_without_faults(is_patient=is_patient, number=next(self._numbers))
         self._run_seconds = now() - begin
+        if self._cutoff and not self._cutoff.expired() and (when := self._cutoff.when()):
+            self._cutoff.reschedule(max(when, self._deadline + self._run_seconds))
         if error is not None:
             raise error
         self._baseline_runs.append(run)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, NotFoundError, timeout_error
+from kube.apimachinery.errors import ApiError, NotFoundError, get_error_source, timeout_error
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.http.deadlines import suspend_write_timeout
@@ -74,6 +74,7 @@ class RequestInterceptor:
         self._writers: dict[str, Writer] = {user: "operator", TEST.username: "test"}
         self._forbidden: set[str] = set()
         self._authorized: set[str] = set()
+        self.is_lease_denied = False
         self.suffixes: set[str] = set()
         self.secrets: set[str] = set()
         self.changes = 0
@@ -117,6 +118,7 @@ class RequestInterceptor:
         """
         if request.status == 403 and request.user == self._user:
             self._forbidden.add(_format_permission(request))
+            self.is_lease_denied |= request.resource == "leases"
 
     @property
     def rbac_denials(self) -> frozenset[str]:
@@ -259,8 +261,8 @@ class RequestInterceptor:
             response = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
             # A 403 here probably comes from admission, so RBAC did allow the request. The exception is RBAC's
-            # privilege escalation error, "not currently held".
-            is_rejected = error.code in (400, 403, 422) and "not currently held" not in error.message
+            # privilege escalation error.
+            is_rejected = error.code in (400, 403, 422) and get_error_source(error) != "escalation"
             if by == "operator" and error.code == 403 and is_rejected:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             rejection = error.message if is_rejected else ""
@@ -314,7 +316,7 @@ class RequestInterceptor:
             try:
                 return await send()
             except ApiError as error:
-                if not (self._injection.was_killed and "failed calling webhook" in str(error)):
+                if not (self._injection.was_killed and get_error_source(error) == "webhook-call"):
                     raise
             # Don't count this write as pending during the sleep, because pending writes delay the operator's
             # restart.
@@ -349,6 +351,8 @@ class RequestInterceptor:
             return write
         old = self._fields.get(key)
         new = self._fields[key] = self._masks.comparable_fields(kind, result.encoded, self.suffixes)
+        if write.created and write.by == "operator":
+            return replace(write, content=result.encoded)
         if old is None or write.created:
             return write
         fields = tuple(format_path(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))

@@ -49,7 +49,7 @@ from kube.shake.core.progress import (
     seconds_until_retry,
 )
 from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
-from kube.shake.core.report import format_section
+from kube.shake.core.report import LOG_LINES, format_section
 from kube.shake.pod import OperatorPod
 from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
@@ -57,7 +57,6 @@ from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_ver
 from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
-LOG_LINES: Final = 8
 _OBSERVATION_SECONDS: Final = 2.0
 _API_ENDPOINTS: Final = [ObjectRef(kind, "default", "kubernetes") for kind in ("Endpoints", "EndpointSlice")]
 """These hold an address of the machine, which is different in a network namespace."""
@@ -519,6 +518,8 @@ class FaultInjectionTrial:
             accepts_stale_lists=tap.accepts_stale_lists,
             streams_lists=tap.streams_lists and not callable(self._settings.operator),
             fault_at=self._injection.began_at,
+            stale_restarts=tuple(self._injection.stale_restarts),
+            is_lease_denied=tap.is_lease_denied,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
             reconcile_errors={ref: self._redact_secrets(error) for ref, error in errors.items()},

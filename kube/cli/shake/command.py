@@ -122,7 +122,11 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     type=int,
     help="The number of concurrent trials.  [default: as many as the processors and the memory allow]",
 )
-@click.option("--budget", metavar="DURATION", help="Start no more trials after this time, such as 5m.")
+@click.option(
+    "--budget",
+    metavar="DURATION",
+    help="Start no more trials after this time, such as 5m. Those that are running get the time of one more run, and at least --timeout.",
+)
 @click.option(
     "--min-coverage",
     metavar="SHARE",

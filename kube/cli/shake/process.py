@@ -28,6 +28,7 @@ from kube.shake.shaker import FaultTrialRunner
 
 _EXIT_TEST_BROKEN: Final = 2
 _EXIT_INTERRUPTED: Final = 130
+_PROGRESS_SECONDS: Final = 30
 _LONG_RUN_SECONDS: Final = 600
 _SET_CHILD_SUBREAPER: Final = 36
 
@@ -82,6 +83,8 @@ class ShakeCommandRunner:
             sys.platform != "win32"
         ):  # child processes run in their own sessions and get no SIGHUP, so this process must stop them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
+        if self._bar.disable:
+            self._show_progress_regularly(0)
         if replay is not None:
             return await run_until_stopped(
                 stopped, self._shaker.replay_trial(replay, self._keep_cluster_running)
@@ -102,6 +105,14 @@ class ShakeCommandRunner:
             export = f"export KUBECONFIG={shlex.quote(str(path))}"
             click.echo(f"The cluster and the operator run until Ctrl-C: {export}", err=True)
             await cluster.wait()
+
+    def _show_progress_regularly(self, elapsed: int) -> None:
+        """A log has no progress bar, and a single run can take minutes."""
+        if elapsed and not self._is_reported:
+            self._bar.console.out(f"After {elapsed} s, {self._shaker.describe_progress()}.", highlight=False)
+        asyncio.get_running_loop().call_later(
+            _PROGRESS_SECONDS, self._show_progress_regularly, elapsed + _PROGRESS_SECONDS
+        )
 
     def _show_progress(self, result: ShakeResult) -> None:
         description = f"Trials, {format_count(len(result.findings), 'finding')}"

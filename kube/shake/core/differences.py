@@ -8,6 +8,7 @@ from kube.shake.core.records import ObjectRef
 
 _SENTENCE_BY_TYPE: Final = {
     "missing": "{ref} is missing",
+    "not-created": "{ref} was never created",
     "left-over": "{ref} is left over",
     "stuck": "{ref} is stuck in deletion",
     "field": "{ref} differs in {subject}",

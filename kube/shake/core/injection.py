@@ -37,6 +37,7 @@ class FaultInjectionState:
         self.old_revision = 0
         """The old store revision that the ``stale`` fault serves to the operator."""
         self.serves_old_lists = False
+        self.stale_restarts: list[int] = []
         self.hidden: ObjectRef | None = None
         """The object whose current state the ``hide`` fault conceals from the operator. The state stays
         hidden until a later write replaces it.
@@ -97,6 +98,7 @@ class FaultInjectionState:
         watches started from those lists are delayed.
         """
         self.serves_old_lists = self.was_killed = True
+        self.stale_restarts.append(len(self.writes))
 
     def end_staleness_on_conflict(self, write: RecordedWrite) -> bool:
         """Stops serving stale data for a kind once the operator gets a conflict on it, because the operator

@@ -7,7 +7,7 @@ from typing import Final
 from kube.shake.core.differences import Difference, new_difference
 from kube.shake.core.masks import Fields, Path, VolatileFieldMasks, format_path
 from kube.shake.core.names import GeneratedNameNormalizer
-from kube.shake.core.records import ObjectRef, RecordedRun
+from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
 from kube.why.secrets import REDACTED_PLACEHOLDER, redact
 
 _DELETING: Final = (".metadata", ".deletionTimestamp")
@@ -109,7 +109,62 @@ def find_cluster_state_differences(
             }
             *usual, actual = (_merge_object_fields(each, histories) for each in (*expected, found))
             of_fields += _field_differences(ref, usual, actual, secrets)
-    return of_objects + of_fields
+    return [*of_objects, *_compare_transient_objects(learned, trial, masks, names), *of_fields]
+
+
+def _compare_transient_objects(
+    learned: Sequence[RecordedRun],
+    trial: RecordedRun,
+    masks: VolatileFieldMasks,
+    names: GeneratedNameNormalizer,
+) -> Iterator[Difference]:
+    """Compares what the operator has created since the last checkpoint, and what is gone again, such as a Job with a
+    TTL. Creating it once more is no difference, because no operator can rule that out after a crash.
+    """
+    usual = set.intersection(
+        *({names.normalize(ref) for ref in _find_required_creations(run)} for run in learned)
+    )
+    lasting = usual.intersection(*({names.normalize(ref) for ref, _ in run.objects} for run in learned))
+
+    def list_creations(run: RecordedRun, ref: ObjectRef) -> list[Fields]:
+        return [
+            masks.comparable_fields(ref.kind, each.content, run.suffixes)
+            for each in _list_writes_since_checkpoint(run)
+            if each.content and names.normalize(each.ref) == ref
+        ]
+
+    for ref in sorted(usual - lasting):
+        if masks.is_ignored(ref.kind) or any(names.normalize(each) == ref for each, _ in trial.objects):
+            continue
+        expected = [list_creations(run, ref) for run in learned]
+        found = list_creations(trial, ref)
+        if not found:
+            yield new_difference("not-created", ref, detail="without faults it comes and goes")
+        elif all(len(each) == len(found) for each in expected):
+            merged = [_merge_object_fields(each, ()) for each in (*expected, found)]
+            yield from _field_differences(
+                ref, merged[:-1], merged[-1], trial.secrets.union(*(run.secrets for run in learned))
+            )
+
+
+def _list_writes_since_checkpoint(run: RecordedRun) -> Sequence[RecordedWrite]:
+    return run.writes[len(run.checkpoints[-1].writes) if run.checkpoints else 0 :]
+
+
+def _find_required_creations(run: RecordedRun) -> set[ObjectRef]:
+    """Returns what the operator has created, except for objects that still existed when the test changed or deleted
+    something. They may belong to an intermediate state, which an operator is free to skip.
+    """
+    existing = set[ObjectRef]()
+    gone = set[ObjectRef]()
+    for write in (each for each in _list_writes_since_checkpoint(run) if each.changed):
+        if write.by == "test" and not write.created:
+            existing.clear()
+        elif write.content and not write.is_orphan:
+            existing.add(write.ref)
+        elif write.is_deletion and write.ref in existing:
+            gone.add(write.ref)
+    return existing | gone
 
 
 def _condition_history_paths(fields: Fields) -> Iterator[Path]:
@@ -159,8 +214,7 @@ def _field_differences(
 
 
 def _format_values_redacted(values: Sequence[str], secrets: Collection[str]) -> str:
-    text = redact(", ".join(values), secrets) or "nothing"
-    return text if len(text) <= 60 else f"{text[:57]}..."
+    return redact(", ".join(values), secrets) or "nothing"
 
 
 def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:

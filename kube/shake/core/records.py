@@ -53,6 +53,8 @@ class RecordedWrite(Struct, frozen=True, kw_only=True):
     """Whether the write specifies a resourceVersion. Only such writes can conflict."""
     rejection: str = ""
     """The error message, if validation or admission rejected the write."""
+    content: bytes = b""
+    """The object as JSON, if the operator has created it with this write. It may be gone before states are compared."""
 
     @property
     def is_ok(self) -> bool:
@@ -126,12 +128,16 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """All kinds that the operator watched during the run."""
     refusals: frozenset[str] = frozenset()
     """The operator's requests that RBAC denied, such as ``create deployments.apps in default``."""
+    is_lease_denied: bool = False
+    """Whether one of the denied requests was for a Lease."""
     accepts_stale_lists: bool = False
     """Whether the operator sent a list request with ``resourceVersion=0``."""
     streams_lists: bool = False
     """Whether the operator, as a process, filled a cache with a streaming list, which is never stale."""
     fault_at: int | None = None
     """The number of writes before the fault was injected, or None if no fault was injected."""
+    stale_restarts: tuple[int, ...] = ()
+    """The number of writes before each time that the ``stale`` fault restarted the operator."""
     failure: RunFailure | None = None
     """Why the run failed, or None if the test passed and the cluster settled."""
     failure_detail: str = ""
