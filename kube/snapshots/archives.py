@@ -97,8 +97,8 @@ class DumpReader:
         """The files in the dump that were not read, although they might contain Kubernetes objects."""
 
     def read_directory(self, folder: Path) -> Iterator[tuple[str, bytes]]:
-        for path in sorted(folder.rglob("*")):
-            if not path.is_dir() and self._should_read(path.relative_to(folder), is_regular=path.is_file()):
+        for path in _walk_files(folder, set()):
+            if self._should_read(path.relative_to(folder), is_regular=path.is_file()):
                 with path.open("rb") as file:
                     yield from self.read_file(file, str(path))
 
@@ -170,6 +170,20 @@ class DumpReader:
             return True
         self.skipped.append(str(path))
         return False
+
+
+def _walk_files(folder: Path, visited: set[Path]) -> Iterator[Path]:
+    """Yields the files, and follows links. A link to a directory above is yielded instead, so that it gets a note."""
+    visited.add(folder.resolve())
+    for path in sorted(folder.iterdir()):
+        if not path.is_dir():
+            yield path
+        elif path.name.startswith(".") or (real := path.resolve()) in visited:
+            continue
+        elif path.is_symlink() and folder.resolve().is_relative_to(real):
+            yield path
+        else:
+            yield from _walk_files(path, visited)
 
 
 class _StrictTarInfo(tarfile.TarInfo):

@@ -61,6 +61,8 @@ class DumpGaps(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The dump's namespaces if the tool that wrote it has left out the others, and otherwise empty."""
     unread: tuple[str, ...] = ()
     """The objects and files that could not be read, and may be pods, nodes or what decides where pods run."""
+    listed_kinds: tuple[str, ...] = ()
+    """The kinds of which the dump has all objects in the cluster, even if that is none."""
 
 
 class SnapshotContents(Struct, frozen=True, kw_only=True):

@@ -4,7 +4,8 @@ Objects are stored as they are, skipping admission and validation, which they al
 cluster.
 """
 
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network
 from itertools import filterfalse, islice
@@ -83,6 +84,7 @@ def convert_dump_files(
         why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {EXAMPLE_DUMP_COMMAND}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     gaps = _note_omissions_of_tool(inventory, reader.controller_lists, is_must_gather=is_must_gather)
+    gaps = replace(gaps, listed_kinds=tuple(_verify_listed_kinds(inventory, reader.listed_kinds)))
     _remove_webhooks_and_api_services(inventory)
     _update_owner_versions(inventory)
     stand_ins.add_missing_dependency_stubs(inventory)
@@ -101,6 +103,20 @@ def convert_dump_files(
         gaps=replace(gaps, unread=tuple(inventory.unread)),
     )
     return contents, list(inventory.format_notes())
+
+
+def _verify_listed_kinds(inventory: DumpInventory, listed: Mapping[str, object]) -> Iterator[str]:
+    """Yields the kinds that are still complete. The user may have filtered the dump since it was saved."""
+    present = Counter(obj.kind for obj in inventory.all())
+    for kind, count in listed.items():
+        if not isinstance(count, int):
+            inventory.unread[f"you may not list the kind {kind}"] = None
+        elif present[kind] < count:
+            inventory.unread[f"{count - present[kind]:,} of {count:,} saved objects of the kind {kind}"] = (
+                None
+            )
+        else:
+            yield kind
 
 
 def _note_omissions_of_tool(

@@ -11,6 +11,7 @@ from kube.apimachinery import serializer
 from kube.base import text as texts
 from kube.client.documents import parse_manifest_documents
 from kube.snapshots.inventory import DumpInventory
+from kube.snapshots.marks import LISTED_KINDS
 
 EXAMPLE_DUMP_COMMAND: Final = "kubectl get -A -o yaml all,nodes"
 KINDS_THAT_PLACE_PODS: Final = frozenset(
@@ -61,6 +62,7 @@ class ListingReader:
     def __init__(self, inventory: DumpInventory) -> None:
         self._inventory = inventory
         self.objects: list[Tree] = []
+        self.listed_kinds: dict[str, object] = {}
         self.controller_lists = 0
         """The number of ReplicationController lists. ``kubectl cluster-info dump`` writes one for each namespace."""
 
@@ -97,6 +99,8 @@ class ListingReader:
             if not _is_list(tree):
                 yield from self._identify_object(tree, name, inherited)
                 return
+            if isinstance(listed := tree.get(LISTED_KINDS), Mapping):
+                self.listed_kinds.update(listed)
             items, inherited = tree.get("items", tree.get("Items")) or [], self._find_item_type(tree, name)
             self.controller_lists += inherited is not None and inherited["kind"] == "ReplicationController"
         if not isinstance(items, list) or depth > _MAX_LIST_DEPTH:

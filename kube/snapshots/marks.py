@@ -11,6 +11,10 @@ owner's ``Kind/name``.
 """
 STAND_IN: Final = "dump.kube-actors.dev/stand-in"
 """On an object that the dump lacks, and that was made up because others need it. The value is ``true``."""
+LISTED_KINDS: Final = "dump.kube-actors.dev/listed-kinds"
+"""A field of the List that ``kube simulate --save-dump`` writes. It maps each kind to the number of its objects, or
+to null if the user may not list them.
+"""
 
 
 def get_original_controller_kind(pod: Pod) -> str:

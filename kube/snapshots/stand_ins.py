@@ -68,7 +68,7 @@ def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
     for namespace, spec, is_running in _pod_specs(inventory):
-        for obj in _build_pod_dependency_stubs(namespace, spec):
+        for obj in build_pod_dependency_stubs(namespace, spec):
             # What a running pod uses exists. Otherwise, if the dump has other objects of this kind, the real
             # cluster probably lacked this one too.
             if (is_running or type(obj) not in present) and obj.metadata.name not in _BUILT_IN_OBJECTS.get(
@@ -229,7 +229,7 @@ def _pod_specs(inventory: DumpInventory) -> Iterator[tuple[str, PodSpec, bool]]:
             yield obj.metadata.namespace, obj.spec.job_template.spec.template.spec, False
 
 
-def _build_pod_dependency_stubs(namespace: str, spec: PodSpec) -> Iterator[Any]:
+def build_pod_dependency_stubs(namespace: str, spec: PodSpec) -> Iterator[Any]:
     """Yields the minimal objects needed for a pod with this spec to be admitted and start."""
     yield ServiceAccount(metadata=ObjectMeta(name=spec.service_account_name, namespace=namespace))
     if spec.priority_class_name:

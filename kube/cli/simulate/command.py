@@ -64,6 +64,11 @@ from kube.cli.flags.options import build_log_level_option
     type=click.Path(path_type=Path, dir_okay=False),
     help="The running cluster that a question is about. It gets only list requests, and none for Secrets.",
 )
+@click.option(
+    "--save-dump",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Save the cluster of --kubeconfig, or else kubectl's current one, in this file for --from. The dump has every kind that a simulation needs, and no Secret.",
+)
 @click.option("--context", help="The kubeconfig's context to use.")
 @click.option(
     "--write-scenario",
@@ -96,6 +101,7 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     output: str,
     log_level: str,
     accept: tuple[str, ...],
+    save_dump: Path | None,
     **question: Any,
 ) -> None:
     """Run a scenario on a simulated cluster, and report what happened to its pods.
@@ -133,6 +139,21 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     except ValueError as error:
         raise click.UsageError(f"--accept: {error}") from None
     logging.configure(level=log_level.upper())
+    if save_dump is not None:
+        if (
+            _explicitly_set_flags(
+                click.get_current_context().params.keys()
+                - {"save_dump", "cluster", "context", "log_level", "scenarios"}
+            )
+            or scenarios
+        ):
+            raise click.UsageError(
+                "--save-dump takes only --kubeconfig and --context. Use the dump afterwards, with --from."
+            )
+        from kube.cli.simulate import questions  # noqa: PLC0415  # lazy import: keeps --help fast
+
+        questions.save_dump(save_dump.expanduser(), question["cluster"], question["context"])
+        return
     if not scenarios:
         _validate_capacity_query_flags(question, schedulers, output)
         from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # lazy import: keeps --help fast

@@ -1,5 +1,6 @@
 """Implements ``kube simulate --survive``, ``--fit`` and ``--fewest-nodes``."""
 
+import re
 import sys
 from collections.abc import Collection
 from pathlib import Path
@@ -17,7 +18,7 @@ from kube.apimachinery.config_files import ConfigFileError, ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_owner_only_file
 from kube.base.table import format_table
-from kube.cli.errors import CommandError, error_with_path
+from kube.cli.errors import CommandError, error_with_path, warn
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
 from kube.cli.simulate.process import TerminalProgressLine, configure_gc_and_signals, format_model_limitations
@@ -38,6 +39,7 @@ from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.unchecked import describe_unchecked
 from kube.snapshots.snapshot import Snapshot
 
+_START_OF_DUMP: Final = b'{"apiVersion":"v1","kind":"List"'
 _MAX_ROWS_SHOWN: Final = 20
 _MAX_REASONS_SHOWN: Final = 10
 
@@ -84,18 +86,17 @@ class SimulationQuestionRunner:
         sys.exit(EXIT_STATUS[answer.outcome])
 
     def _answer_simulation_question(self, folder: Path, accepted: Collection[str]) -> SimulationAnswer:
-        question, denied = self._question, None
+        question = self._question
         file = question.dump or folder / "cluster.json"
         if question.dump is None:
-            refuse_to_overwrite_user_file(file, b'{"apiVersion":"v1","kind":"List"')
-            data, denied = run(_dump_cluster(question.cluster, question.context))
-            write_owner_only_file(file, data)
+            refuse_to_overwrite_user_file(file, _START_OF_DUMP)
+            write_owner_only_file(file, run(_dump_cluster(question.cluster, question.context))[0])
         origin = SourceCluster.from_snapshot(Snapshot.load(file))
         nodes = origin.objects_of_kind(Node)
         if not nodes or (unknown := [each.metadata.name for each in nodes if not each.status.allocatable]):
             what = f"lacks the nodes {format_name_list(unknown)}" if nodes else "has no nodes"
             raise CommandError(
-                f"{question.dump or 'the cluster'} {what}: dump them with kubectl get -A -o yaml all,nodes,pdb"
+                f"{question.dump or 'the cluster'} {what}: dump them with kube simulate --save-dump FILE"
             )
         simulator = Simulator(
             origin=origin,
@@ -103,7 +104,6 @@ class SimulationQuestionRunner:
             folder=folder,
             common=self._common,
             accepted=accepted,
-            denied=denied,
             progress=TerminalProgressLine,
         )
         if question.survive:
@@ -118,9 +118,25 @@ class SimulationQuestionRunner:
             raise CommandError(f"--fit: {error}") from None
         except ConfigFileError as error:
             # The user wrote the manifest, not the scenario that applies it.
-            if why := str(error).partition(": steps[0].apply: ")[2]:
-                raise CommandError(f"--fit: {path}: {why}") from None
+            if why := re.split(r": steps\[\d+\]\.apply: ", str(error), maxsplit=1)[1:]:
+                raise CommandError(f"--fit: {path}: {why[0]}") from None
             raise
+
+
+def save_dump(file: Path, kubeconfig: Path | None, context: str | None) -> None:
+    """Saves a running cluster. It replaces only an earlier dump. Raises CommandError."""
+    try:
+        if file.exists() and not (
+            file.is_file() and _START_OF_DUMP.startswith(file.read_bytes()[: len(_START_OF_DUMP)])
+        ):
+            raise CommandError(f"{file} exists and was not written by --save-dump: name another file")
+        data, denied = run(_dump_cluster(kubeconfig, context))
+        write_owner_only_file(file, data)
+    except OSError as error:
+        raise CommandError(f"cannot write {file}: {error.strerror}") from None
+    if denied:
+        warn([f"the dump is incomplete, because you may not list {', '.join(denied)}"])
+    click.echo(f"Saved the cluster in {file}")
 
 
 async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, list[str]]:

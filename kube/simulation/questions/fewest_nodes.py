@@ -8,7 +8,15 @@ from kube.simulation.questions.answer import SimulationAnswer, build_answer
 from kube.simulation.questions.simulator import Simulator
 from kube.simulation.scenario import cross_checks
 from kube.simulation.scenario.coverage import is_job_pod, is_movable
-from kube.simulation.scenario.ledger import BLOCKING_REASONS, NOT_ASKED, NOT_TRIED, Ledger, Omission
+from kube.simulation.scenario.ledger import (
+    BLOCKING_REASONS,
+    CLUSTER,
+    NOT_ASKED,
+    NOT_TRIED,
+    NOTHING_CHECKED,
+    Ledger,
+    Omission,
+)
 from kube.simulation.scenario.measuring.control_plane import find_control_plane_nodes
 from kube.simulation.scenario.measuring.node_kinds import NodeKinds
 from kube.simulation.scenario.names import format_name_list
@@ -23,7 +31,7 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
     """Greedily removes each node whose pods can be rescheduled. The resulting node count is sufficient, but a
     different packing may need fewer nodes.
     """
-    step = {"at": 0, "drain": "*", "each": "remove", "timeout": _TIMEOUT}
+    step = {"at": 0, "drain": "*", "each": "remove", "timeout": simulator.extend_timeout(_TIMEOUT)}
     trial = simulator.run("fewest-nodes", {"steps": [step]})
     nodes, pods = trial.input_nodes, [each.pod for each in trial.input_pods]
     turns = [each for each in trial.result.steps if each.node and each.end is not None]
@@ -43,6 +51,8 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
     if unplaced:
         for subject in _find_unschedulable_pods(simulator, trial):
             ledger.fail(subject, "unschedulable")
+    if not any(is_movable(each.pod) and each.subject not in unplaced for each in trial.input_pods):
+        ledger.leave_unchecked(CLUSTER, NOTHING_CHECKED)
     entries = ledger.close(simulator.accepted)
 
     # DaemonSet and static pods can't move, so they reduce their node's room instead.

@@ -1,10 +1,10 @@
 """Finds how many more replicas of a workload fit, and which resource runs out first.
 
-A scenario adds one replica, so that controllers and admission decide what a new pod looks like. The scheduler's
-core then places copies of that pod, which is much cheaper than running them.
+A scenario creates the user's own objects, so that controllers and admission decide what a new pod looks like. The
+scheduler's core then places copies of that pod, which is much cheaper than running them.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -17,139 +17,120 @@ from kube.api.helpers.resources import to_amounts
 from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import compute_object_quota_usage
 from kube.api.resources import build_builtin_resource_table
-from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, PodStatus, ResourceQuota
-from kube.apimachinery.meta.accessor import controller_of
+from kube.api.types.apps_v1 import DaemonSet, StatefulSet
+from kube.api.types.core_v1 import (
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    PodStatus,
+    ResourceQuota,
+    Toleration,
+)
+from kube.apimachinery.errors import NotFoundError
+from kube.apimachinery.meta.accessor import with_metadata
+from kube.apimachinery.quantity import NANO
 from kube.client.typed import TypedClient
+from kube.kubelet.container import all_containers
 from kube.scheduler.config.load import load_scheduler_config
 from kube.scheduler.schedule_one import RejectionResult
 from kube.simulation.questions.answer import SimulationAnswer, build_answer
-from kube.simulation.questions.new_workload import read_new_workload, to_manifests
+from kube.simulation.questions.new_workload import (
+    count_replicas,
+    get_pod_spec,
+    read_new_workloads,
+    scale_workload,
+    to_manifests,
+)
 from kube.simulation.questions.simulator import Simulator
 from kube.simulation.scenario import cross_checks
 from kube.simulation.scenario.coverage import is_job_pod
 from kube.simulation.scenario.ledger import NOT_ASKED, NOT_TRIED, Ledger, Omission
-from kube.simulation.scenario.measuring.availability import STARTUP_REASONS, is_long_running_workload
-from kube.simulation.scenario.names import find_object_by_reference, object_reference
+from kube.simulation.scenario.measuring.availability import is_long_running_workload
+from kube.simulation.scenario.names import find_object_by_reference, format_name_list, object_reference
 from kube.simulation.scenario.reporting.verdict import parse_insufficient_resources
 from kube.simulation.scenario.reporting.words import format_number, pluralize
 from kube.simulation.scenario.trial import Trial
 from kube.simulation.scenario.virtual_cluster import ScenarioCluster
+from kube.snapshots.stand_ins import build_pod_dependency_stubs
 from kube.why.replay import SchedulerReplay
+from kube.why.workloads import explain_workload
 
 _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try if each of them has to be simulated."""
-_ONE_REPLICA_SECONDS: Final = 20
-_ALL_REPLICAS_SECONDS: Final = 900
+_PREREQUISITE_SECONDS: Final = 2
+"""A ResourceQuota takes effect only when its controller has written its status."""
+_SCHEDULING_SECONDS: Final = 20
+_PLUGINS_BY_OMISSION: Final = {
+    "volume": {"VolumeBinding", "VolumeRestrictions", "VolumeZone", "NodeVolumeLimits"},
+    "devices": {"DynamicResources"},
+}
+"""If these plugins refuse a pod that has the omission, the real cluster may still have room for it."""
 
 
 class _Headroom(NamedTuple):
-    more: int
-    limits: Sequence[str]
-    """The messages of what refused the next replica. Empty if the limit was not found."""
+    total: int
+    limit: str = ""
+    """The message of what refused the next replica. Empty if the limit was not found."""
     remarks: Sequence[str] = ()
+    omissions: Sequence[Omission] = ()
+    upper_bound: int | None = None
+    """Set if copies of one pod can't stand for the replicas, so that all of them have to be created."""
 
 
 def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnswer:
-    """Finds how many more replicas fit of the named workload, or of the one in a manifest file. Raises
-    LookupError if no workload has this name, and ConfigFileError.
+    """Finds how many more replicas fit of the named workload, or of each one in a manifest file while the file's
+    other workloads run too. Raises LookupError if no workload has this name, and ConfigFileError.
     """
-    origin, notes = simulator.origin, list[str]()
-    if isinstance(target, Path):
-        workload, others, notes = read_new_workload(target, origin)
-        before, wanted = 0, 1 if workload.spec.replicas is None else max(1, workload.spec.replicas)
-    else:
-        scalable = [
-            obj
-            for obj in origin.stored.values()
-            if is_long_running_workload(obj) and hasattr(obj.spec, "replicas")
-        ]
-        workload = find_object_by_reference(
-            target, scalable, build_builtin_resource_table(), "scalable workload"
-        )
-        before, wanted, others = workload.spec.replicas, 1, None
-    name, config = (
-        object_reference(workload),
-        _config_without_preemption(simulator.common.get("scheduler", {})),
-    )
-
-    def build_scenario(extra: int, duration: int) -> dict[str, Any]:
-        scaled = replace(workload, spec=replace(workload.spec, replicas=before + extra))
-        step = (
-            {"scale": name, "replicas": before + extra}
-            if others is None
-            else {"apply": to_manifests([*others, scaled])}
-        )
-        return {"duration": duration, "scheduler": config, "steps": [{"at": 0, **step}]}
-
-    probe = _Probe(workload, config, {pod.metadata.uid for pod in origin.objects_of_kind(Pod)})
-    first = trial = simulator.run("fit", build_scenario(1, _ONE_REPLICA_SECONDS), inspect=probe.place_copies)
-    found = _read_headroom(trial, name, before)
-    if found.more and probe.pod is not None:
-        most = 1 + cross_checks.count_replicas_in_room(
-            cross_checks.compute_free_room(trial.nodes, trial.pods), probe.pod
-        )
-        if probe.headroom is None:
-            trial = simulator.run(
-                "fit", build_scenario(min(most, _MAX_EXTRA_REPLICAS) + 1, _ALL_REPLICAS_SECONDS)
-            )
-        found = probe.headroom or _read_headroom(trial, name, before)
-        if not any(each.is_displaced for each in trial.input_pods if trial is not first):
-            cross_checks.check_replica_count(found.more, most)
-        simulator.save("fit", build_scenario(found.more + 1, _ALL_REPLICAS_SECONDS))
-
-    ledger = _record_evidence(trial, name)
-    if injected := isinstance(target, Path) and origin.siblings.injected(
-        workload.metadata.namespace or "default"
-    ):
-        ledger.leave_unchecked(
-            name, Omission("unlike-replacement", f"a webhook may add {', '.join(injected)}")
-        )
-    if found.limits and found.more >= wanted:
-        ledger.hold(name)
-    elif found.limits and all(each.reason != "missing-pods" for _, each in trial.omissions):
-        ledger.fail(name, "no-room", " ".join(found.limits))
-    elif found.more < wanted:
-        ledger.leave_unchecked(name, Omission(NOT_TRIED, "no replica was placed" if not found.more else ""))
-
-    fit = f"{pluralize(found.more, 'replica' if isinstance(target, Path) else 'more replica')} of {name} fit{'s' * (found.more == 1)}"
-    summary = f"{fit}{f', but {target} asks for {wanted:,}' * (found.more < wanted and wanted > 1)}."
-    what = ", ".join(dict.fromkeys(word for each in found.limits for word in _exhausted_resources(each)))
-    row = name, format_number(before), format_number(found.more), what or "not known"
+    search = _Search(simulator, target)
+    trial, found = search.find_limits()
+    ledger = _record_evidence(trial, found)
+    rows = []
+    short = []
+    for name, each in found.items():
+        wanted = search.wanted[name]
+        ledger.leave_unchecked(name, *each.omissions)
+        if each.total < wanted:
+            short.append(name)
+        if each.limit and each.total >= wanted:
+            ledger.hold(name)
+        elif each.limit and all(one.reason != "missing-pods" for _, one in trial.omissions):
+            ledger.fail(name, "no-room", each.limit)
+        else:
+            ledger.leave_unchecked(name, Omission(NOT_TRIED, "" if each.total else "no replica was placed"))
+        more = format_number(max(0, each.total - search.before))
+        rows.append((name, format_number(search.before), more, ", ".join(_exhausted_resources(each.limit))))
+    reasons = [
+        (name, text) for name in short or found for text in (found[name].limit, *found[name].remarks) if text
+    ]
     return build_answer(
         ledger.close(simulator.accepted),
-        summary if found.limits else f"At least {fit}, but the limit was not found.",
-        (("workload", "replicas", "more fit", "runs out first"), [row]),
-        (*found.limits, *found.remarks),
-        (*notes, *trial.result.notes),
+        _format_summary(search, target, found, short),
+        (("workload", "replicas", "more fit", "runs out first"), rows),
+        (f"{name}: {text}" if len(found) > 1 else text for name, text in reasons),
+        (*search.notes, *trial.result.notes),
     )
 
 
-def _read_headroom(trial: Trial, name: str, before: int) -> _Headroom:
-    """Reads from a run how many replicas were added, and why the next one was not."""
-    found = next((each for each in trial.result.availability if each.name == name), None)
-    if found is None:
-        return _Headroom(0, (), [trial.result.steps[0].obstacle])
-    causes = found.gaps[-1].causes if found.gaps and found.gaps[-1].end is None else ()
-    # An object that is not found, or a PVC that no driver provisions, may be an artifact of the dump.
-    limits = [
-        each.text
-        for each in causes
-        if each.reason in ("Unschedulable", "FailedCreate")
-        if not any(words in each.text for words in ("not found", "was found", "PersistentVolumeClaim"))
-    ]
-    remarks = [
-        each.text
-        for each in causes
-        if each.text not in limits and not (limits and each.reason in STARTUP_REASONS)
-    ]
-    if any("PersistentVolumeClaim" in each for each in remarks) and any("volume" in each for each in limits):
-        limits, remarks = [], [*limits, *remarks]
-    return _Headroom(
-        max(0, found.placed - before), limits, [*remarks, *filter(None, [trial.result.steps[0].obstacle])]
-    )
+def _format_summary(
+    search: "_Search", target: str | Path, found: Mapping[str, _Headroom], short: Sequence[str]
+) -> str:
+    if len(found) > 1 and short:
+        return f"The {len(found):,} workloads of {target} do not fit together: {format_name_list(short)} got too few replicas."
+    if len(found) > 1:
+        return f"The {len(found):,} workloads of {target} fit together."
+    ((name, only),) = found.items()
+    more = max(0, only.total - search.before)
+    noun = "replica" if isinstance(target, Path) else "more replica"
+    fit = f"{pluralize(more, noun)} of {name} {'fits' if more == 1 else 'fit'}"
+    if not only.limit:
+        return f"At least {fit}, but the limit was not found."
+    if short and search.wanted[name] - search.before > 1:
+        return f"{fit}, but {target} asks for {search.wanted[name]:,}."
+    return f"{fit}."
 
 
-def _record_evidence(trial: Trial, name: str) -> Ledger:
+def _record_evidence(trial: Trial, names: Collection[str]) -> Ledger:
     """Records the nodes, and the pods whose room was taken into account."""
     ledger = trial.open_ledger(irrelevant=("no-budgets",))
     for node in trial.nodes:
@@ -161,62 +142,256 @@ def _record_evidence(trial: Trial, name: str) -> Ledger:
             ledger.leave_unchecked(each.subject, Omission("job"))
         elif not each.is_displaced or trial.placed[each.workload]:
             ledger.hold(each.subject)
-        if each.workload == name or each.is_displaced:
+        if each.workload in names or each.is_displaced:
             ledger.leave_unchecked(each.subject, *each.omissions)
-    ledger.leave_unchecked(name, *trial.added_workloads.get(name, ()))
+        elif (
+            not each.pod.spec.node_name
+        ):  # if the copy has placed it, the real scheduler knows something more
+            ledger.leave_unchecked(
+                each.subject, *(one for one in each.omissions if one.reason == "unlike-dump")
+            )
     return ledger
 
 
-class _Probe:
-    """Finds the replica that a run has added, and places copies of it until one is refused."""
+class _Search:
+    """Builds and runs the scenarios. All counts include the replicas that the workload has already."""
 
-    def __init__(self, workload: Any, config: Mapping[str, Any], known: set[str]) -> None:
-        """``known`` has the UIDs of the pods in the dump."""
-        self.pod: Pod | None = None
-        self.headroom: _Headroom | None = None
-        """Stays None if each replica has volumes or devices of its own, which copies of one pod would share."""
-        self._workload, self._config, self._known = workload, config, known
-
-    async def place_copies(self, cluster: ScenarioCluster) -> None:
-        client, spec = cluster.reader, self._workload.spec
-        namespace = self._workload.metadata.namespace or "default"
-        labels = spec.template.metadata.labels.items()
-        added = [
-            pod
-            for pod in await client.list(Pod, namespace=namespace)
-            if pod.metadata.uid not in self._known
-            and pod.spec.node_name
-            and labels <= pod.metadata.labels.items()
-            if (owner := controller_of(pod.metadata)) and owner.name.startswith(self._workload.metadata.name)
-        ]
-        self.pod = pod = next(iter(added), None)
-        if (
-            pod is None
-            or getattr(spec, "volume_claim_templates", None)
-            or pod.spec.resource_claims
-            or has_ephemeral_volume(pod)
-        ):
-            return
-        configuration = load_scheduler_config(self._config)
-        replay = SchedulerReplay(client, pod, "", configuration.profiles, configuration.registry)
-        await replay.load_cluster_state()  # without the pod itself, whose place the first copy may take
-        cycle, quota = (
-            replay.scheduler.cycles[pod.spec.scheduler_name],
-            await _find_tightest_quota(client, pod),
-        )
-        node, remarks = await _find_disk_node(cluster, pod)
-        copy, count = replace(pod, spec=replace(pod.spec, node_name=node), status=PodStatus()), 0
-        while quota is None or count <= quota.more:
-            name = f"{pod.metadata.name}-{count}"
-            result = cycle.run(replace(copy, metadata=replace(pod.metadata, name=name, uid=name)))
-            if isinstance(result, RejectionResult):
-                is_full = result.status.is_rejected
-                self.headroom = _Headroom(
-                    count, [result.message] * is_full, remarks if is_full else [result.message]
+    def __init__(self, simulator: Simulator, target: str | Path) -> None:
+        self.before = 0
+        self.notes: list[str] = []
+        self._simulator = simulator
+        self._is_new = isinstance(target, Path)
+        self._prerequisites: list[Any] = []
+        if isinstance(target, Path):
+            workloads, self._prerequisites, self.notes = read_new_workloads(target, simulator.origin)
+        else:
+            stored = simulator.origin.stored.values()
+            scalable = [
+                obj for obj in stored if is_long_running_workload(obj) and hasattr(obj.spec, "replicas")
+            ]
+            workloads = [
+                find_object_by_reference(
+                    target, scalable, build_builtin_resource_table(), "scalable workload"
                 )
-                return
-            count += 1
-        self.headroom = quota._replace(more=count)
+            ]
+            self.before = workloads[0].spec.replicas
+        self._workloads = {object_reference(obj): obj for obj in workloads}
+        self.wanted = {
+            name: max(self.before + 1, count_replicas(obj)) for name, obj in self._workloads.items()
+        }
+        self._config = _config_without_preemption(simulator.common.get("scheduler", {}))
+
+    def find_limits(self) -> tuple[Trial, dict[str, _Headroom]]:
+        nodes = self._simulator.origin.objects_of_kind(Node)
+        slots = sum(to_amounts(node.status.allocatable).get("pods", 0) for node in nodes) // NANO
+        most = min(slots, _MAX_EXTRA_REPLICAS) if len(self.wanted) > 1 else self.before
+        counts = {name: min(count, most + 1) for name, count in self.wanted.items()}
+        trial, found = self._run(counts)
+        for name, each in found.items():
+            others = {other: count for other, count in counts.items() if other != name}
+            if each.upper_bound is not None:
+                found[name] = self._run(others, {name: min(each.upper_bound, _MAX_EXTRA_REPLICAS) + 1})[1][
+                    name
+                ]
+        if len(found) == 1:
+            counts = {name: max(each.total, self.before) + 1 for name, each in found.items()}
+        self._simulator.save("fit", self._build_scenario([counts]))
+        return trial, found
+
+    def _run(self, *stages: Mapping[str, int]) -> tuple[Trial, dict[str, _Headroom]]:
+        """Creates the replicas of one stage after the other, and measures the workloads of the last."""
+        found = {}
+
+        async def measure(cluster: ScenarioCluster, trial: Trial) -> None:
+            for name, count in stages[-1].items():
+                workload = self._workloads[name]
+                if isinstance(workload, DaemonSet):
+                    self.wanted[name] = next(
+                        (each.desired for each in trial.result.availability if each.name == name), 1
+                    )
+                    count = self.wanted[name]  # noqa: PLW2901  # only the controller knows the number
+                found[name] = await _Probe(cluster, trial, workload, count, self._config).measure()
+
+        return self._simulator.run("fit", self._build_scenario(stages), inspect=measure), found
+
+    def _build_scenario(self, stages: Sequence[Mapping[str, int]]) -> dict[str, Any]:
+        steps: list[dict[str, Any]] = []
+        at = 0
+        if self._prerequisites:
+            steps.append({"at": 0, "apply": to_manifests(self._prerequisites)})
+            at = _PREREQUISITE_SECONDS
+        for counts in filter(None, stages):
+            # A DaemonSet goes first, because its pods have no choice of nodes.
+            for name in sorted(counts, key=lambda name: not isinstance(self._workloads[name], DaemonSet)):
+                if self._is_new:
+                    steps += (
+                        {"at": at, "apply": [each]}
+                        for each in to_manifests(scale_workload(self._workloads[name], counts[name]))
+                    )
+                else:
+                    steps.append({"at": at, "scale": name, "replicas": counts[name]})
+                at += isinstance(self._workloads[name], DaemonSet)
+            at += _SCHEDULING_SECONDS + max(
+                (count - self.before) * _estimate_seconds_per_replica(self._workloads[name])
+                for name, count in counts.items()
+            )
+        rules = [_build_pod_rule(each) for each in self._workloads.values()]
+        return {"duration": at, "scheduler": self._config, "pods": rules, "steps": steps}
+
+
+def _build_pod_rule(workload: Any) -> dict[str, Any]:
+    """Returns a rule that keeps the workload's pods running, so that they need their room at the same time."""
+    name = workload.metadata.name
+    selector = {"name": f"{name}*"} if isinstance(workload, Pod) else {"owner": f"{workload.kind}/{name}"}
+    scripts = {
+        each.name: {"run-time": "forever", "start-delay": 0} for each in get_pod_spec(workload).containers
+    }
+    return {"namespace": workload.metadata.namespace or "default", **selector, "containers": scripts}
+
+
+def _estimate_seconds_per_replica(workload: Any) -> int:
+    """A StatefulSet creates a pod only when the previous one is available."""
+    if not isinstance(workload, StatefulSet):
+        return 0
+    probes = (
+        probe
+        for each in all_containers(get_pod_spec(workload))
+        for probe in (each.startup_probe, each.readiness_probe)
+    )
+    return (
+        _SCHEDULING_SECONDS
+        + workload.spec.min_ready_seconds
+        + sum(
+            each.initial_delay_seconds + each.period_seconds * each.success_threshold
+            for each in probes
+            if each
+        )
+    )
+
+
+class _Probe:
+    """Finds what refuses a workload's next replica, at the end of a run that has asked for ``count`` of them."""
+
+    def __init__(
+        self, cluster: ScenarioCluster, trial: Trial, workload: Any, count: int, config: Mapping[str, Any]
+    ) -> None:
+        self._cluster = cluster
+        self._client = cluster.reader
+        self._trial = trial
+        self._workload = workload
+        self._namespace = workload.metadata.namespace or "default"
+        self._count = count
+        self._config = load_scheduler_config(config)
+        names = map(object_reference, scale_workload(workload, count))
+        pods = [pod for name in names for pod in trial.pods_by_workload.get(name, ())]
+        self._placed = [pod for pod in pods if pod.spec.node_name and is_pod_active(pod)][:count]
+        self._pending = [pod for pod in pods if not pod.spec.node_name and is_pod_active(pod)]
+        known = {each.pod.metadata.uid for each in trial.input_pods}
+        self._new = [pod for pod in pods if pod.metadata.uid not in known]
+        self._omissions = list(trial.added_workloads.get(object_reference(workload), ()))
+        for pod in (self._pending or self._new)[:1]:
+            self._omissions += trial.coverage.find_omissions(pod)
+        self._nodes = {pod.spec.node_name for pod in self._new}
+
+    async def measure(self) -> _Headroom:
+        found = await self._find_limit()
+        for pod in self._new[:1]:
+            self._omissions += self._trial.coverage.compare_platforms(pod, self._nodes)
+        return found._replace(omissions=self._omissions)
+
+    async def _find_limit(self) -> _Headroom:
+        total = len(self._placed)
+        if self._pending:
+            if self._pending[0].spec.scheduling_gates or any(
+                each.reason == "scheduler" for each in self._omissions
+            ):
+                return _Headroom(total)
+            return await self._place_copies(self._pending[0], 0)
+        if rejected := next(
+            (pod for pod in self._new if pod.status.phase == "Failed" and not pod.status.container_statuses),
+            None,
+        ):
+            return _Headroom(total, rejected.status.message)  # by the kubelet that its nodeName names
+        if total < self._count:
+            return await self._explain_missing_pods()
+        if isinstance(self._workload, DaemonSet):
+            return _Headroom(total, "It has a pod on each of its nodes.")
+        pod = (self._new or self._placed)[0]
+        room = cross_checks.count_replicas_in_room(
+            cross_checks.compute_free_room(self._trial.nodes, self._trial.pods), pod
+        )
+        has_own_volumes = getattr(
+            self._workload.spec, "volume_claim_templates", None
+        ) or has_ephemeral_volume(pod)
+        if has_own_volumes or pod.spec.resource_claims or pod.spec.scheduling_group:
+            return _Headroom(total, upper_bound=total + room)
+        return await self._place_copies(pod, room)
+
+    async def _explain_missing_pods(self) -> _Headroom:
+        """A refusal by admission is the limit, unless the pod refers to something that the dump may have left out."""
+        workload = self._workload
+        total = len(self._placed)
+        remarks = [each.obstacle for each in self._trial.result.steps if each.obstacle][:1]
+        refusals = remarks
+        try:
+            if not isinstance(workload, Pod):
+                resource = self._client.resource(type(workload))
+                found, _ = await explain_workload(
+                    self._client,
+                    resource,
+                    workload.metadata.name,
+                    self._namespace,
+                    self._cluster.system.clock.now(),
+                )
+                remarks = [each.text for each in found.findings]
+                refusals = [each.text for each in found.findings if each.reason == "FailedCreate"]
+            for each in build_pod_dependency_stubs(self._namespace, get_pod_spec(workload)):
+                if each.kind in ("PriorityClass", "RuntimeClass", "ServiceAccount") and each.metadata.name:
+                    await self._client.get(type(each), each.metadata.name, namespace=each.metadata.namespace)
+        except NotFoundError:
+            refusals = []
+        return _Headroom(total, refusals[0]) if refusals else _Headroom(total, remarks=remarks)
+
+    async def _place_copies(self, pod: Pod, room: int) -> _Headroom:
+        """Places copies of the pod until one is refused. ``room`` is how many its requests alone allow."""
+        node, remarks = await _find_disk_node(self._cluster, pod)
+        total = sum(node in ("", each.spec.node_name) for each in self._placed)
+        spec = replace(pod.spec, node_name=node)
+        if pinned := get_pod_spec(self._workload).node_name:
+            # Such a pod bypasses the scheduler, and the kubelet checks less.
+            tolerations = (*spec.tolerations, Toleration(operator="Exists", effect="NoSchedule"))
+            spec = replace(
+                spec, node_name=pinned, affinity=None, topology_spread_constraints=(), tolerations=tolerations
+            )
+        copy = replace(pod, spec=spec, status=PodStatus())
+        replay = SchedulerReplay(
+            self._client, with_metadata(copy, "uid", "copy"), "", self._config.profiles, self._config.registry
+        )
+        await replay.load_cluster_state()
+        cycle = replay.scheduler.cycles[pod.spec.scheduler_name]
+        quota = None if self._pending else await _find_tightest_quota(self._client, pod)
+        added = 0
+        while quota is None or total + added < len(self._placed) + quota.total:
+            name = f"{pod.metadata.name}-{added}"
+            result = cycle.run(
+                copy if self._pending else replace(copy, metadata=replace(pod.metadata, name=name, uid=name))
+            )
+            if isinstance(result, RejectionResult):
+                is_doubtful = any(
+                    result.plugins.intersection(_PLUGINS_BY_OMISSION.get(each.reason, ()))
+                    for each in self._omissions
+                )
+                if result.status.is_rejected and not is_doubtful:
+                    return _Headroom(total + added, result.message, remarks)
+                return _Headroom(total + added, remarks=[result.message])
+            if self._pending:
+                return _Headroom(
+                    total, remarks=[f"{object_reference(pod)} has room, but was not bound to a node."]
+                )
+            self._nodes.add(result.node_name)
+            added += 1
+            cross_checks.check_replica_count(added, room)
+        return quota._replace(total=total + added)
 
 
 async def _find_disk_node(cluster: ScenarioCluster, pod: Pod) -> tuple[str, list[str]]:
@@ -249,14 +424,17 @@ async def _find_tightest_quota(client: TypedClient, pod: Pod) -> _Headroom | Non
         for name, hard in to_amounts(quota.status.hard).items():
             if usage.get(name) and matches_scopes(quota, pod):
                 why = f"exceeded quota: {quota.metadata.name}, limited: {name}={quota.status.hard[name]}"
-                found.append(_Headroom(max(0, hard - used.get(name, 0)) // usage[name], [why]))
+                found.append(_Headroom(max(0, hard - used.get(name, 0)) // usage[name], why))
     return min(found, default=None)
 
 
 def _exhausted_resources(message: str) -> list[str]:
+    """Returns words for the table. The verdict does not depend on them."""
+    if not message:
+        return ["not known"]
     if "exceeded quota" in message:
         return ["quota"]
-    return parse_insufficient_resources(message) or ["nodes that it may use"]
+    return list(dict.fromkeys(parse_insufficient_resources(message))) or ["nodes that it may use"]
 
 
 def _config_without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:

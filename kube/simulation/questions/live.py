@@ -7,8 +7,10 @@ from typing import Any, Final
 from kube.api.resources import Resource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_not_found
+from kube.apimachinery.meta.accessor import with_metadata
 from kube.client.typed import TypedClient
 from kube.simulation.scenario.inputs.origin import register_crd_resources
+from kube.snapshots.marks import LISTED_KINDS
 
 _REQUIRED_RESOURCES: Final = (
     "nodes",
@@ -40,10 +42,11 @@ async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
     """
     objects: list[Any] = []
     denied: list[str] = []
+    listed: dict[str, int | None] = {}
 
     async def dump_resource(resource: Resource) -> None:
         try:
-            objects.extend(await _list_all_pages(client, resource))
+            items = await _list_all_pages(client, resource)
         except ApiError as error:
             if resource.plural in _REQUIRED_RESOURCES or not (
                 isinstance(error, ForbiddenError) or is_not_found(error)
@@ -51,6 +54,11 @@ async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
                 raise
             if not is_not_found(error):  # older clusters don't serve some of these resources
                 denied.append(resource.group_resource)
+                listed[resource.kind] = None
+        else:
+            # Like kubectl, leave out the managed fields. The copy then need not keep them up to date.
+            objects.extend(with_metadata(each, "managed_fields", ()) for each in items)
+            listed.setdefault(resource.kind, len(items))
 
     for name in (*_REQUIRED_RESOURCES, *_OPTIONAL_RESOURCES):
         await dump_resource(client.resource(name))
@@ -58,7 +66,9 @@ async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
     for resource in register_crd_resources(client.resources, objects):
         if (resource.api_version, resource.kind) in owners:
             await dump_resource(resource)
-    return serializer.encode({"apiVersion": "v1", "kind": "List", "items": objects}), denied
+    return serializer.encode(
+        {"apiVersion": "v1", "kind": "List", LISTED_KINDS: listed, "items": objects}
+    ), denied
 
 
 async def _list_all_pages(client: TypedClient, resource: Resource) -> list[Any]:

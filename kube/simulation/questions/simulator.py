@@ -1,7 +1,7 @@
 """Runs the scenarios of a question on copies of one cluster, and saves them."""
 
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from math import ceil
 from pathlib import Path
@@ -9,18 +9,17 @@ from typing import Any, Final
 
 import yaml
 from msgspec import Struct
-from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.config_files import ConfigurationError
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario_from_bytes
 from kube.simulation.scenario.inputs.origin import SourceCluster
-from kube.simulation.scenario.ledger import CLUSTER, Omission
 from kube.simulation.scenario.run import Inspect, Report, ScenarioRun, run_trial_in_virtual_time
 from kube.simulation.scenario.trial import Trial
 
-_MAX_DRAIN_SECONDS: Final = 1500
-"""The simulated seconds allowed for draining one node, including the waits for replacement pods."""
+_MAX_DRAIN_SECONDS: Final = 750
+"""The simulated seconds allowed for draining one node, and again for the recovery after it is uncordoned."""
+_SLOW_STARTS: Final = 3
 _GENERATED_FILE_HEADER: Final = "# Written by kube simulate.\n"
 
 
@@ -32,8 +31,6 @@ class Simulator(Struct, frozen=True, kw_only=True):
     common: Mapping[str, Any] = {}
     """Fields that every scenario gets, such as ``seed``."""
     accepted: Collection[str] = ()
-    denied: Sequence[str] | None = None
-    """For a running cluster, the resources that the user may not list. Its dump is otherwise complete."""
     progress: Callable[[LoadedScenario], AbstractContextManager[Report | None]] = lambda _: nullcontext()
 
     def run(
@@ -42,7 +39,9 @@ class Simulator(Struct, frozen=True, kw_only=True):
         """Runs a scenario, given the fields of its file. Without a ``duration``, it ends ``settle`` seconds after
         its last step. Raises ConfigurationError.
         """
-        longest = _MAX_DRAIN_SECONDS * len(self.origin.objects_of_kind(Node)) + settle
+        longest = (
+            2 * self.extend_timeout(_MAX_DRAIN_SECONDS) * len(self.origin.objects_of_kind(Node)) + settle
+        )
         path = self.save(name, {"duration": longest, **fields})
         loaded = load_scenario_from_bytes(path.read_bytes(), path, self.origin)
         with self.progress(loaded) as report:
@@ -51,10 +50,11 @@ class Simulator(Struct, frozen=True, kw_only=True):
             )
             trial = run_trial_in_virtual_time(run)
         self.save(name, {**fields, "duration": ceil(trial.result.simulated)})
-        if self.denied is None:
-            return trial
-        why = f"you may not list {', '.join(self.denied)}"
-        return replace(trial, omissions=[(CLUSTER, Omission("unread", why))] if self.denied else [])
+        return trial
+
+    def extend_timeout(self, seconds: float) -> float:
+        """Adds time for a few pods that start slowly, one after the other."""
+        return seconds + _SLOW_STARTS * self.origin.siblings.longest_startup
 
     def save(self, name: str, fields: Mapping[str, Any]) -> Path:
         path = self.folder / f"{name}.yaml"

@@ -19,6 +19,7 @@ from kube.simulation.scenario.ledger import (
     CLUSTER,
     NOT_ASKED,
     NOT_TRIED,
+    NOTHING_CHECKED,
     OWNER_REASONS,
     Ledger,
     LedgerEntry,
@@ -36,6 +37,7 @@ _DRAIN: Final = "drain of"
 _BLOCKED_DRAIN: Final = "blocked drain of"
 _CONTROL_PLANE: Final = "control plane"
 _ZONE_FAILURE_START_SECONDS: Final = 30
+_DRAIN_SECONDS: Final = 600
 _RECOVERY_SECONDS: Final = 900
 """The seconds allowed for recovering from a lost node. This covers detecting the loss, the default
 five-minute toleration, and starting replacement pods.
@@ -63,21 +65,25 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
     """
     failed_jobs: set[str] = set()
 
-    async def find_failed_jobs(cluster: Cluster) -> None:
+    async def find_failed_jobs(cluster: Cluster, _: Trial) -> None:
         jobs = await cluster.reader.list(Job)
         failed_jobs.update(job.metadata.uid for job in jobs if has_condition(job.status.conditions, "Failed"))
 
-    step = {"at": 0, "drain": "*", "each": "uncordon"}
+    step = {"at": 0, "drain": "*", "each": "uncordon", "timeout": simulator.extend_timeout(_DRAIN_SECONDS)}
     drains = simulator.run("drain-each-node", {"steps": [step]}, inspect=find_failed_jobs)
     ledger, impacts = drains.open_ledger(), list[_Impact]()
     zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in drains.input_nodes)
     for zone in sorted(zones.keys() - {""}):
         fields = {
-            "duration": _RECOVERY_SECONDS + _EVICTION_SECONDS_PER_NODE * zones[zone],
+            "duration": simulator.extend_timeout(_RECOVERY_SECONDS)
+            + _EVICTION_SECONDS_PER_NODE * zones[zone],
             "failures": [{"zone": zone, "at": _ZONE_FAILURE_START_SECONDS}],
         }
         outage = simulator.run(f"lose-zone-{zone}", fields, inspect=find_failed_jobs)
         impacts += _iter_zone_loss_impacts(zone, outage.result, needed)
+        for one in outage.input_pods:
+            if is_movable(one.pod):
+                ledger.leave_unchecked(one.subject, *one.omissions)
         for name in outage.result.control_plane_loss.nodes if outage.result.control_plane_loss else ():
             ledger.fail(f"node/{name}", "control-plane", f"{_ZONE_LOSS} {zone}")
     impacts += _iter_drain_impacts(drains, needed)
@@ -112,7 +118,7 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
 
 def _iter_zone_loss_impacts(zone: str, result: Result, needed: ReadyThreshold) -> Iterator[_Impact]:
     if loss := result.control_plane_loss:
-        cause = f"Without {format_name_list(loss.nodes)}, etcd has no majority, so no pod is replaced and no Service is updated."
+        cause = f"Without {format_name_list(loss.nodes)}, the control plane has lost {loss.what}, so no pod is replaced and no Service is updated."
         yield _Impact(_CONTROL_PLANE, _ZONE_LOSS, zone, cause)
     for each in result.availability:
         if each.gaps:
@@ -196,7 +202,8 @@ def _record_pods(
                 ledger.leave_unchecked(each.subject, Omission("job", "failed after losing pods"))
             ledger.hold(each.subject)
         elif not (
-            needed.is_met(measured.initial, min(1, measured.initial / measured.desired))
+            measured.initial >= measured.desired
+            or needed.is_met(measured.initial, measured.initial / measured.desired)
             if measured
             else each.is_displaced
         ):
@@ -212,6 +219,8 @@ def _record_pods(
             ledger.leave_unchecked(name, Omission("not-ready"))
     if not any(is_movable(each.pod) for each in drains.input_pods):
         ledger.leave_unchecked(CLUSTER, Omission("no-workloads"))
+    if not judged:
+        ledger.leave_unchecked(CLUSTER, NOTHING_CHECKED)
     return judged
 
 

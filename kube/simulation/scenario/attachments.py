@@ -15,7 +15,7 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
-from kube.api.types.storage_v1 import CSIDriver
+from kube.api.types.storage_v1 import CSIDriver, StorageClass
 from kube.apimachinery.errors import NotFoundError
 from kube.cluster.cluster import Cluster
 from kube.controllers.volume.attachment import (
@@ -25,6 +25,7 @@ from kube.controllers.volume.attachment import (
 )
 from kube.controllers.volume.mounted import MAX_WAIT_FOR_UNMOUNT
 from kube.controllers.volume.pods import is_pod_terminated
+from kube.simulation.scenario.provisioner import needs_driver
 
 
 class _Attachment(Struct):
@@ -60,7 +61,9 @@ class SingleNodeVolumes:
             for obj in objects
             if isinstance(obj, PersistentVolumeClaim) and obj.spec.volume_name in disks
         }
-        self._has_disks = bool(disks)
+        self._has_disks = bool(disks) or any(
+            isinstance(obj, StorageClass) and needs_driver(obj) for obj in objects
+        )
         for pod in objects:
             if isinstance(pod, Pod) and pod.status.phase == "Running":
                 bound = (claims.get((pod.metadata.namespace, name)) for name, _ in iter_pod_pvcs(pod))

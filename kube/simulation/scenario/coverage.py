@@ -1,28 +1,37 @@
-"""Finds what the dump and the model lack in order to decide the fate of each pod. Does no I/O."""
+"""Turns the differences between a dump and a run, and the inputs that the run lacked, into omissions. Does no I/O."""
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
-from typing import Any, Final
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Any, Final, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
-from kube.api.helpers.nodes import is_simulated
-from kube.api.helpers.pods import is_mirror_pod, is_pod_active
+from kube.api.helpers.csi_translation import translate_pv_to_csi
+from kube.api.helpers.nodes import is_node_ready, is_simulated
+from kube.api.helpers.pods import is_mirror_pod, is_pod_active, is_pod_ready
 from kube.api.helpers.resources import pod_requests
-from kube.api.helpers.volumes import get_pvc_storage_class_name, iter_pod_pvcs
+from kube.api.helpers.volumes import WAIT_FOR_FIRST_CONSUMER, get_pvc_storage_class_name, iter_pod_pvcs
 from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import (
     LimitRange,
+    Namespace,
     Node,
-    PersistentVolume,
+    NodeSelectorRequirement,
     PersistentVolumeClaim,
     Pod,
+    PodAffinityTerm,
+    PodSpec,
     ResourceQuota,
 )
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.api.types.storage_v1 import StorageClass
+from kube.api.types.storage_v1 import CSINode
 from kube.apimachinery.meta.accessor import controller_of
-from kube.controllers.volume.local_path_provisioner import PROVISIONERS
+from kube.apimachinery.meta.v1 import LabelSelector
+from kube.controllers.volume.attachment import inline_volumes_by_name
+from kube.controllers.volume.local_path_provisioner import SHARED
+from kube.simulation.scenario.comparison import compare_nodes, compare_pod_specs, describe_health
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import CLUSTER, Omission
 from kube.simulation.scenario.measuring.availability import (
@@ -30,10 +39,20 @@ from kube.simulation.scenario.measuring.availability import (
     find_custom_owner,
     is_long_running_workload,
 )
-from kube.simulation.scenario.names import format_name_list, object_reference
+from kube.simulation.scenario.names import format_name_list, format_reference, object_reference
+from kube.simulation.scenario.provisioner import needs_driver
 from kube.simulation.scenario.result import Availability
 from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
+from kube.snapshots.stand_ins import build_pod_dependency_stubs
 
+T = TypeVar("T")
+
+_ADVICE: Final = "kube simulate --save-dump makes a complete dump"
+_PLATFORM_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch")
+_HARMLESS_STAND_INS: Final = frozenset(("ConfigMap", "Secret", "ServiceAccount"))
+"""Only the existence of these objects decides whether a pod starts."""
+_STAND_INS_FROM_PODS: Final = frozenset(("PriorityClass", "RuntimeClass"))
+"""Admission copies these objects into a pod, so they are known if the workload has a pod in the dump."""
 _RUNNING_CONTROLLERS: Final = frozenset(("Job", *(kind.__name__ for kind in CONTROLLERS)))
 
 
@@ -51,31 +70,94 @@ class InputPod(Struct, frozen=True, kw_only=True):
 
 
 class Coverage:
-    """Examines pods against the other objects of a scenario."""
+    """Follows the pods of a run. The caller must report all changes of nodes, pods and PVCs."""
 
-    def __init__(self, objects: Sequence[Any], schedulers: Collection[str] | None) -> None:
-        """``schedulers`` names the running schedulers, or is None if they are unknown."""
+    def __init__(
+        self,
+        origin: SourceCluster | None,
+        objects: Sequence[Any],
+        schedulers: Collection[str] | None,
+        name_workload: Callable[[Pod], str],
+    ) -> None:
+        """``objects`` are all of the scenario's. ``schedulers`` names those that run, or is None if they are unknown."""
+        self.node_omissions: list[tuple[str, Omission]] = []
+        self._origin = origin
         self._schedulers = schedulers
-        self._has_devices = any(obj.kind == "ResourceSlice" for obj in objects) and not any(
-            obj.kind.startswith("ResourceClaim") and STAND_IN in obj.metadata.annotations for obj in objects
-        )
-        self._storage = {
-            (type(obj), obj.metadata.namespace, obj.metadata.name): obj
-            for obj in objects
-            if isinstance(obj, PersistentVolumeClaim | PersistentVolume | StorageClass)
+        self._name_workload = name_workload
+        self._objects = {object_reference(obj): obj for obj in reversed(objects)}
+        self._has_devices = any(obj.kind == "ResourceSlice" for obj in objects)
+        self._drivers = {
+            each.name for obj in objects if isinstance(obj, CSINode) for each in obj.spec.drivers or ()
         }
+        self._dumped = {pod.metadata.uid: pod for pod in origin.objects_of_kind(Pod)} if origin else {}
+        self._selected_labels = set(_iter_selected_labels(objects))
+        self._nodes: dict[str, Node] = {}
+        self._changed_health: dict[str, str] = {}
+        self._new_pods: dict[str, dict[str, Pod]] = defaultdict(dict)
+        """The latest new pod of each workload on each node."""
+
+    @cached_property
+    def _proven_nodes(self) -> dict[str, set[str]]:
+        """The nodes on which the dump shows that each workload runs."""
+        found = defaultdict(set)
+        for pod in self._dumped.values():
+            if pod.status.phase in ("Running", "Succeeded"):
+                found[self._name_workload(pod)].add(pod.spec.node_name)
+        return found
+
+    def on_node_change(self, _now: float, _old: Node | None, new: Node | None) -> None:
+        if new is not None:
+            self._nodes.setdefault(new.metadata.name, new)
+
+    def on_claim_change(self, _now: float, _old: object, new: PersistentVolumeClaim | None) -> None:
+        if new is not None:
+            self._objects.setdefault(object_reference(new), new)
+
+    def on_pod_change(self, _now: float, old: Pod | None, new: Pod | None) -> None:
+        is_moved = new is not None and (old is None or old.spec.node_name != new.spec.node_name)
+        if (
+            new is not None
+            and is_moved
+            and new.metadata.uid not in self._dumped
+            and new.metadata.owner_references
+        ):
+            self._new_pods[self._name_workload(new)][new.spec.node_name] = new
+
+    def compare_copy(self, nodes: Iterable[Node], pods: Iterable[Pod]) -> None:
+        """Compares the dump with the copy, once its components have reacted and before the scenario begins."""
+        assert self._origin is not None
+        objects: list[Any] = [*nodes, *pods]
+        copies = {each.metadata.uid: each for each in objects}
+        for node in self._origin.objects_of_kind(Node):
+            if lost := list(compare_nodes(node, copies.get(node.metadata.uid))):
+                self.node_omissions.append(
+                    (object_reference(node), Omission("unlike-dump", format_name_list(lost)))
+                )
+        own_nodes = {node.metadata.name for node in self._origin.objects_of_kind(Node)}
+        for uid, pod in self._dumped.items():
+            copy = copies.get(uid)
+            before = describe_health(pod)
+            after = describe_health(copy)
+            is_on_added_node = (
+                copy is not None and copy.spec.node_name not in own_nodes and not pod.spec.node_name
+            )
+            is_starting_job = is_job_pod(pod) and after == "ready" and bool(pod.spec.node_name)
+            if before not in (after, "gone") and not (is_on_added_node or is_starting_job):
+                self._changed_health[uid] = f"{before} in the dump, {after} in the copy"
 
     def find_omissions(self, pod: Pod, *, is_from_dump: bool = True) -> Iterator[Omission]:
-        """Yields what the model lacks in order to replace the pod as the real cluster would."""
-        spec, owner = pod.spec, controller_of(pod.metadata) or find_custom_owner(pod)
+        """Yields what the model lacks in order to create such a pod as the real cluster would."""
+        spec = pod.spec
+        owner = controller_of(pod.metadata) or find_custom_owner(pod)
         if absent := pod.metadata.annotations.get(ABSENT_OWNER):
             yield Omission("absent-owner")
         elif owner is not None and owner.kind not in _RUNNING_CONTROLLERS:
             yield Omission("operator")
-        if is_from_dump and (volume := next(self._iter_unmodelled_volumes(pod), "")):
-            yield Omission("volume", volume)
-        if is_from_dump and spec.resource_claims and not self._has_devices:
-            yield Omission("devices")
+        if self._origin is not None:
+            yield from self._iter_absent_storage(pod)
+            yield from self._iter_stand_ins(pod, is_from_dump=is_from_dump)
+            if not is_from_dump and (injected := self._origin.siblings.injected(pod.metadata.namespace)):
+                yield Omission("unlike-replacement", f"a webhook may add {', '.join(injected)}")
         if self._schedulers is not None and spec.scheduler_name not in ("", *self._schedulers):
             yield Omission("scheduler", spec.scheduler_name)
         if spec.readiness_gates or spec.scheduling_gates:
@@ -84,45 +166,182 @@ class Coverage:
         if not (absent or requests.get("cpu") or requests.get("memory")):
             yield Omission("no-requests")
 
-    def _iter_unmodelled_volumes(self, pod: Pod) -> Iterator[str]:
-        for name, is_ephemeral in iter_pod_pvcs(pod):
-            claim = self._find_real(PersistentVolumeClaim, pod.metadata.namespace, name)
-            if claim is None:
-                yield f"the dump lacks the PVC {name}"
-            elif is_ephemeral or not claim.spec.volume_name:
-                kind = self._find_real(StorageClass, "", get_pvc_storage_class_name(claim))
-                if kind is None or kind.provisioner not in PROVISIONERS:
-                    yield f"no driver provisions the PVC {name}"
-            elif self._find_real(PersistentVolume, "", claim.spec.volume_name) is None:
-                yield f"the dump lacks the PersistentVolume {claim.spec.volume_name}"
+    def _iter_stand_ins(self, pod: Pod, *, is_from_dump: bool) -> Iterator[Omission]:
+        if pod.spec.resource_claims and not self._has_devices:
+            yield Omission("devices")
+        harmless = _HARMLESS_STAND_INS | _STAND_INS_FROM_PODS if is_from_dump else _HARMLESS_STAND_INS
+        consulted = [
+            self._objects.get(object_reference(each))
+            for each in build_pod_dependency_stubs(pod.metadata.namespace, pod.spec)
+            if each.kind not in harmless
+        ]
+        if any(
+            term.namespace_selector not in (None, LabelSelector())
+            for term in _iter_parts(pod.spec.affinity, PodAffinityTerm)
+        ):
+            consulted += [obj for obj in self._objects.values() if isinstance(obj, Namespace)]
+        for obj in consulted:
+            if obj is not None and STAND_IN in obj.metadata.annotations:
+                yield Omission(
+                    "devices" if obj.kind.startswith("ResourceClaim") else "absent-object",
+                    object_reference(obj),
+                )
 
-    def _find_real(self, kind: type, namespace: str, name: str) -> Any:
-        found = self._storage.get((kind, namespace, name))
+    def _iter_absent_storage(self, pod: Pod) -> Iterator[Omission]:
+        volumes = list(inline_volumes_by_name(pod).values())
+        for name, is_ephemeral in iter_pod_pvcs(pod):
+            claim = self._find_real("PersistentVolumeClaim", name, pod.metadata.namespace)
+            if claim is None:
+                yield Omission("volume", f"the dump lacks the PVC {name}")
+            elif is_ephemeral or not claim.spec.volume_name:
+                if unknown := self._explain_unknown_provisioning(get_pvc_storage_class_name(claim)):
+                    yield Omission("volume", unknown)
+            elif volume := self._find_real("PersistentVolume", claim.spec.volume_name):
+                volumes.append(volume)
+            else:
+                yield Omission("volume", f"the dump lacks the PersistentVolume {claim.spec.volume_name}")
+        for volume in volumes if self._origin and self._origin.may_lack(CSINode) else ():
+            if source := translate_pv_to_csi(volume).spec.csi:
+                yield Omission("absent-object", f"the CSINodes, which limit the disks of {source.driver}")
+
+    def _explain_unknown_provisioning(self, name: str) -> str:
+        storage_class = self._find_real("StorageClass", name)
+        if storage_class is None:
+            return "the dump lacks the StorageClass of a PVC"
+        if not needs_driver(storage_class):
+            return ""
+        if storage_class.provisioner not in self._drivers:
+            return f"no CSINode has the driver {storage_class.provisioner}"
+        if storage_class.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER:
+            return f"the driver of {name} chooses the zone"
+        driver = self._find_real("CSIDriver", storage_class.provisioner)
+        return f"the capacity of {name} is not used up" if driver and driver.spec.storage_capacity else ""
+
+    def _find_real(self, kind: str, name: str, namespace: str = "") -> Any:
+        found = self._objects.get(format_reference(namespace, kind, name))
         return None if found is None or STAND_IN in found.metadata.annotations else found
 
+    def compare_platforms(self, pod: Pod, nodes: Iterable[str]) -> Iterator[Omission]:
+        """Yields an omission unless the dump or the pod's own selectors show that its images run on these nodes."""
+
+        def list_values(label: str, names: Iterable[str]) -> set[str]:
+            return {
+                self._nodes[each].metadata.labels.get(label, "") for each in names if each in self._nodes
+            } - {""}
+
+        nodes = set(nodes)
+        selected = {
+            *pod.spec.node_selector,
+            *(each.key for each in _iter_parts(pod.spec.affinity, NodeSelectorRequirement)),
+        }
+        for label in (each for each in _PLATFORM_LABELS if each not in selected):
+            used = list_values(label, nodes)
+            proven = list_values(label, self._proven_nodes[self._name_workload(pod)])
+            # A workload that runs nowhere yet is assumed to be built for the one platform that it gets.
+            if used - proven and (proven or len(used) > 1):
+                yield Omission("platform", ", ".join(sorted(used - proven)))
+
     def follow_pods(
-        self, initial: Sequence[tuple[Pod, str]], final: Sequence[tuple[Pod, str]]
+        self, initial: Sequence[tuple[Pod, str]], final: Iterable[Pod], templates: Mapping[str, PodSpec]
     ) -> Iterator[InputPod]:
-        """Compares the pods of the input with those at the end of a run. Each is given with its workload."""
-        known = {pod.metadata.uid for pod, _ in initial}
-        kept = {pod.metadata.uid for pod, _ in final if is_pod_active(pod)}
-        successors = {workload: pod for pod, workload in final if pod.metadata.uid not in known}
+        """Compares the input's pods, each with its workload, to their replacements. ``templates`` has the final
+        pod templates of the workloads that the scenario has applied.
+        """
+        kept = {pod.metadata.uid: pod for pod in final if is_pod_active(pod)}
+        platforms = {
+            workload: list(self.compare_platforms(next(iter(pods.values())), pods))
+            for workload, pods in self._new_pods.items()
+        }
         for pod, workload in initial:
-            subject, is_orphan = (
-                object_reference(pod),
-                is_pod_active(pod) and ABSENT_OWNER in pod.metadata.annotations,
-            )
-            omissions = list(self.find_omissions(pod)) if is_movable(pod) or is_orphan else []
-            if is_pod_active(pod) and workload in successors:
-                omissions += _compare_replacement(pod, successors[workload])
+            uid = pod.metadata.uid
+            subject = object_reference(pod)
+            is_active = is_pod_active(pod)
+            omissions = []
+            if is_movable(pod) or (is_active and ABSENT_OWNER in pod.metadata.annotations):
+                omissions += [*self.find_omissions(pod), *platforms.get(workload, ())]
+            if uid in self._changed_health:
+                omissions.append(Omission("unlike-dump", self._changed_health[uid]))
+            if is_active and workload in self._new_pods:
+                omissions += self._compare_replacement(pod, workload, templates.get(workload))
+            if (
+                is_movable(pod)
+                and uid not in kept
+                and self._new_pods.get(workload, {}).keys() - {"", pod.spec.node_name}
+            ):
+                omissions += (Omission("local-data", path) for path in self._iter_host_paths(pod))
+            if (
+                is_movable(pod)
+                and describe_health(pod) == "not ready"
+                and not is_job_pod(pod)
+                and workload not in templates
+            ):
+                node = self._nodes.get(pod.spec.node_name)
+                if node and is_node_ready(node) and (uid not in kept or is_pod_ready(kept[uid])):
+                    omissions.append(Omission("not-ready", "a pod that is not ready in the dump may stay so"))
             yield InputPod(
                 pod=pod,
                 subject=subject,
                 workload=workload,
                 tracked_as=subject if is_long_running_workload(pod) else workload,
-                is_displaced=is_pod_active(pod) and pod.metadata.uid not in kept,
+                is_displaced=is_active and uid not in kept,
                 omissions=tuple(omissions),
             )
+
+    def _compare_replacement(self, old: Pod, workload: str, applied: PodSpec | None) -> Iterator[Omission]:
+        new = next(iter(self._new_pods[workload].values()))
+        fields = compare_pod_specs(old.spec, new.spec)
+        if applied is not None:
+            fields -= compare_pod_specs(self._objects[workload].spec.template.spec, applied)
+        else:
+            lost = old.metadata.labels.keys() - new.metadata.labels.keys()
+            fields.update(f"the label {key}" for key in lost & self._selected_labels)
+        if not is_movable(old):
+            fields.discard("affinity")  # it pins each pod of a DaemonSet to its node
+        if fields:
+            yield Omission("unlike-replacement", format_name_list(sorted(fields)))
+
+    def _iter_host_paths(self, pod: Pod) -> Iterator[str]:
+        """Yields the directories in which the pod can keep data, and that a replacement on another node finds empty."""
+        writable = {
+            mount.name for each in pod.spec.containers for mount in each.volume_mounts if not mount.read_only
+        }
+        sources = [each.host_path for each in pod.spec.volumes if each.name in writable]
+        for name, is_ephemeral in iter_pod_pvcs(pod):
+            claim = (
+                None
+                if is_ephemeral
+                else self._find_real("PersistentVolumeClaim", name, pod.metadata.namespace)
+            )
+            volume = claim and self._find_real("PersistentVolume", claim.spec.volume_name)
+            if volume and volume.spec.node_affinity is None and SHARED.isdisjoint(volume.spec.access_modes):
+                sources.append(volume.spec.host_path)
+        return (
+            f"hostPath {each.path}" for each in sources if each and each.type not in ("Socket", "CharDevice")
+        )
+
+
+def _iter_parts(value: object, kind: type[T]) -> Iterator[T]:
+    """Yields the structs of one type, at any depth."""
+    if isinstance(value, kind):
+        yield value
+    elif isinstance(value, Struct | tuple):
+        for each in astuple(value) if isinstance(value, Struct) else value:
+            yield from _iter_parts(each, kind)
+
+
+def _iter_selected_labels(objects: Sequence[Any]) -> Iterator[str]:
+    """Yields the keys of the labels by which PodDisruptionBudgets and the scheduler select pods."""
+    rules = (
+        *(obj.spec for obj in objects if isinstance(obj, PodDisruptionBudget)),
+        *(
+            (obj.spec.affinity, obj.spec.topology_spread_constraints)
+            for obj in objects
+            if isinstance(obj, Pod)
+        ),
+    )
+    for selector in _iter_parts(rules, LabelSelector):
+        yield from selector.match_labels
+        yield from (each.key for each in selector.match_expressions)
 
 
 def is_movable(pod: Pod) -> bool:
@@ -135,41 +354,26 @@ def is_job_pod(pod: Pod) -> bool:
     return owner is not None and owner.kind == "Job"
 
 
-def _compare_replacement(old: Pod, new: Pod) -> Iterator[Omission]:
-    """Yields an omission if the new pod is easier to schedule than the old one."""
-    requests = pod_requests(new)
-    if less := [name for name, amount in pod_requests(old).items() if requests.get(name, 0) < amount]:
-        names = {each.name for each in (*new.spec.init_containers, *new.spec.containers)}
-        lacks = [
-            each.name for each in (*old.spec.init_containers, *old.spec.containers) if each.name not in names
-        ]
-        yield Omission("unlike-replacement", f"no container {lacks[0]}" if lacks else f"less {less[0]}")
-    elif is_movable(old) and (
-        not old.spec.node_selector.items() <= new.spec.node_selector.items()
-        or (old.spec.affinity is not None and new.spec.affinity is None)
-    ):
-        yield Omission("unlike-replacement", "another nodeSelector or affinity")
-
-
 def find_dump_omissions(
     origin: SourceCluster, initial: Sequence[tuple[Pod, str]]
 ) -> Iterator[tuple[str, Omission]]:
     """Yields (subject, omission) for each sign that a dump is not the whole cluster."""
     if not origin.is_dump:
         return
-    namespaces = origin.only_namespaces or _find_single_namespace(origin)
-    if namespaces:
+    if origin.unread:
+        yield CLUSTER, Omission("unread", format_name_list(origin.unread))
+    if origin.may_lack(PodDisruptionBudget):
+        yield CLUSTER, Omission("no-budgets", _ADVICE)
+    for node in origin.objects_of_kind(Node):
+        if STAND_IN in node.metadata.annotations:
+            yield object_reference(node), Omission("missing-nodes")
+    if "Pod" in origin.listed_kinds:
+        return
+    if namespaces := origin.only_namespaces or _find_single_namespace(origin):
         yield (
             CLUSTER,
             Omission("namespaces", f"it has only {format_name_list(namespaces)}; dump the cluster with -A"),
         )
-    if origin.unread:
-        yield CLUSTER, Omission("unread", format_name_list(origin.unread))
-    if not origin.objects_of_kind(PodDisruptionBudget):
-        yield CLUSTER, Omission("no-budgets", "if the cluster has some, add pdb to kubectl get")
-    for node in origin.objects_of_kind(Node):
-        if STAND_IN in node.metadata.annotations:
-            yield object_reference(node), Omission("missing-nodes")
     if not initial:
         yield CLUSTER, Omission("missing-pods", "it has no pods")
     present = Counter(workload for _, workload in initial)
@@ -187,7 +391,8 @@ def find_quota_omissions(
     has_new_workloads: bool,
 ) -> Iterator[tuple[str, Omission]]:
     """Yields (subject, omission) if a run created pods, and the dump may lack what limits them. A quota can delay
-    or refuse even a replacement. LimitRanges count only for new workloads, since the others' pods were admitted.
+    or refuse even a replacement. LimitRanges and the Pod Security labels of Namespaces count only for new workloads,
+    since the others' pods were admitted.
     """
     known = {pod.metadata.uid for pod, _ in initial}
     present = Counter(workload for _, workload in initial) | Counter(dict(_iter_reported_pods(origin)))
@@ -195,10 +400,11 @@ def find_quota_omissions(
         max((each.desired, *each.desired_over_time)) > max(each.initial, present[each.name])
         for each in workloads
     )
-    kinds = (ResourceQuota, LimitRange) if has_new_workloads else (ResourceQuota,) if has_new_pods else ()
-    if origin.is_dump and (absent := [kind.__name__ for kind in kinds if not origin.objects_of_kind(kind)]):
-        advice = "if the cluster has some, add quota,limits to kubectl get"
-        yield CLUSTER, Omission("no-quotas", f"the dump has no {' and no '.join(absent)}; {advice}")
+    kinds = (ResourceQuota, LimitRange, Namespace) if has_new_workloads else (ResourceQuota,)
+    if (has_new_workloads or has_new_pods) and (
+        absent := [kind.__name__ for kind in kinds if origin.may_lack(kind)]
+    ):
+        yield CLUSTER, Omission("no-quotas", f"the dump has no {' and no '.join(absent)}; {_ADVICE}")
 
 
 def _iter_reported_pods(origin: SourceCluster) -> Iterator[tuple[str, int]]:

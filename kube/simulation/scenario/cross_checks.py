@@ -62,6 +62,17 @@ def count_needed_nodes(rooms: Sequence[Amounts], pods: Iterable[Pod]) -> tuple[i
     return max(bounds, key=lambda bound: (bound[0], bound[1] != "pods"), default=(0, ""))
 
 
+def find_exhausted_resource(rooms: Sequence[Amounts], pods: Iterable[Pod]) -> str:
+    """Returns a resource of which the pods request more than the rooms can give them, or an empty string."""
+    requests = list(map(_requests_with_slot, pods))
+    for name in ("cpu", "memory", "pods"):
+        sizes = sorted((each.get(name, 0) for each in requests), reverse=True)
+        for smallest, total in zip(sizes, accumulate(sizes), strict=True):
+            if total > sum(free for room in rooms if (free := room.get(name, 0)) >= smallest):
+                return name
+    return ""
+
+
 def check_node_count(claimed: int, needed: int, resource: str) -> None:
     if claimed < needed:
         raise ContradictionError(

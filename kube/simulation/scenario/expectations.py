@@ -11,6 +11,7 @@ from kube.simulation.scenario.ledger import (
     BLOCKING_REASONS,
     CLUSTER,
     NOT_ASKED,
+    NOTHING_CHECKED,
     OWNER_REASONS,
     Ledger,
     Omission,
@@ -29,9 +30,9 @@ from kube.simulation.scenario.reporting.words import (
 from kube.simulation.scenario.result import Availability, ExpectationResult, Result
 from kube.simulation.scenario.trial import Trial
 
-_ROOM_REASONS: Final = OWNER_REASONS | {"unlike-replacement"}
-"""A displaced pod with these omissions leaves room that it would not leave in the real cluster, so it matters
-to the expectations of other workloads too.
+_ROOM_REASONS: Final = OWNER_REASONS | {"unlike-replacement", "unlike-dump", "platform", "local-data"}
+"""A displaced pod with these omissions may not move as it would in the real cluster, so it matters to the
+expectations of other workloads too.
 """
 
 
@@ -82,6 +83,7 @@ class _ScenarioJudge:
         self._pods: dict[str, list[str]] = defaultdict(list)
         for each in trial.input_pods:
             self._pods[each.tracked_as].append(each.subject)
+        self._has_evidence = False
         self._asked: set[str] = set()
         """The subjects that something was checked about."""
 
@@ -91,12 +93,26 @@ class _ScenarioJudge:
             for each in self._result.availability
             if name in ("", each.name, each.workload) and any(each.desired_over_time)
         ]
+        if name:  # deleting the workload, or scaling it to zero, does not meet an expectation that names it
+            concerned = [
+                replace(each, downtime=each.downtime + each.stopped, lowest=0.0, desired=max(1, each.desired))
+                if each.stopped
+                else each
+                for each in concerned
+            ]
         for limit in _iter_limits(expectation):
             what = f"{expectation.workload or 'every workload'}: {limit.name}"
             if concerned:
                 self._record_check(what, *self._check_limit(limit, concerned))
             else:
                 self._record_check(what, Omission("no-workloads"), "no replicas were desired at any time")
+        if expectation.has_replica_limits:
+            self._record_unmeasured_losses({each.name for each in concerned} if name else None)
+        if (share := expectation.max_unserved) is not None:
+            what = f"{expectation.workload or 'every workload'}: maxUnserved {100 * share:g}%"
+            self._record_check(what, *self._check_load(share, name))
+        if (wait := expectation.max_wait) is not None:
+            self._record_check(f"maxWait {format_duration(wait)}", *self._check_wait(wait))
         if expectation.max_cost is not None:
             self._record_check(f"maxCost {expectation.max_cost:g}", *self._check_cost(expectation.max_cost))
         if expectation.steps_complete:
@@ -123,11 +139,21 @@ class _ScenarioJudge:
             if each.is_displaced or each.tracked_as in moved:
                 relevant = (one for one in each.omissions if is_asked or one.reason in _ROOM_REASONS)
                 ledger.leave_unchecked(each.subject, *relevant)
+            elif is_asked:
+                ledger.leave_unchecked(
+                    each.subject,
+                    *(one for one in each.omissions if one.reason in ("unlike-dump", "not-ready")),
+                )
             if not is_asked:
                 ledger.leave_unchecked(each.subject, Omission(NOT_ASKED))
-        for workload in self._result.availability:
-            if workload.gaps and workload.name in self._asked:
-                ledger.leave_unchecked(workload.name, *trial.added_workloads.get(workload.name, ()))
+        with_gaps = {each.name for each in self._result.availability if each.gaps}
+        for name, omissions in trial.added_workloads.items():
+            if name in self._asked:
+                ledger.leave_unchecked(
+                    name, *(each for each in omissions if name in with_gaps or each.reason != "no-requests")
+                )
+        if self.checks and not self._has_evidence and self._is_complete:
+            ledger.leave_unchecked(CLUSTER, NOTHING_CHECKED)
         for subject in {f"node/{each.metadata.name}" for each in trial.input_nodes} - self._asked:
             ledger.leave_unchecked(subject, Omission(NOT_ASKED))
         return ledger
@@ -138,6 +164,7 @@ class _ScenarioJudge:
         self._asked.update(subjects)
         for subject in subjects:
             self._ledger.open(subject)
+            self._has_evidence |= found in ("holds", "fails")
             if isinstance(found, Omission):
                 self._ledger.leave_unchecked(subject, found)
             elif found == "fails":
@@ -183,6 +210,63 @@ class _ScenarioJudge:
         )
         return omission if each.ready < each.desired and (limit.needs_replacements or is_cumulative) else None
 
+    def _record_unmeasured_losses(self, names: Collection[str] | None) -> None:
+        """Records what counting ready replicas can't show about these workloads. None stands for all."""
+        for name, why in self._trial.unfinished.items():
+            if names is None or name in names:
+                self._record([name], Omission("unfinished", why))
+        measured = {each.name for each in self._result.availability}
+        for each in self._trial.input_pods if names is None else ():
+            if each.is_displaced and each.workload == each.subject and each.subject not in measured:
+                self._record([each.subject], Omission("unfinished", "no controller creates it again"))
+
+    def _check_load(self, most: float, name: str) -> tuple[Outcome | Omission, str]:
+        unserved = {each.name: each.unserved for each in self._result.load}
+        concerned = [
+            each
+            for each in self._result.availability
+            if each.name in unserved and name in ("", each.name, each.workload)
+        ]
+        if not concerned:
+            return Omission("no-workloads"), "it has no load"
+        limit = _Limit(
+            "maxUnserved",
+            lambda each: unserved[each.name] <= most,
+            lambda each: unserved[each.name],
+            lambda each: f"did not serve {100 * unserved[each.name]:.3g} %",
+        )
+        return self._check_limit(limit, concerned)
+
+    def _check_wait(self, most: float) -> tuple[Outcome | Omission, str]:
+        waits = {
+            each.name: each.waits.longest for each in self._result.workloads if each.created or each.waiting
+        }
+        waits.update(self._trial.unstarted_jobs)
+        if not waits:
+            return Omission("no-workloads"), "no pod needed a node"
+        for name, seconds in waits.items():
+            found: Outcome | Omission = "holds" if seconds <= most else self._blocking.get(name, "fails")
+            self._record(self._pods.get(name, [name]), found, "expectation", "maxWait")
+        worst = max(waits, key=lambda name: (waits[name] > most and name not in self._blocking, waits[name]))
+        return "holds" if waits[worst] <= most else self._blocking.get(
+            worst, "fails"
+        ), f"{worst} waited for {format_duration(waits[worst])}"
+
+    def _check_rollouts(self) -> tuple[Outcome | Omission, str]:
+        """Checks that what the steps have applied or scaled has come up, as ``kubectl rollout status`` would."""
+        changed = self._trial.changed
+        stuck = {name: why for name, why in self._trial.unfinished.items() if name in changed}
+        for each in self._result.availability:
+            # A gap that begins later has another cause than the step.
+            if each.name in changed and any(
+                gap.end is None and gap.begin <= changed[each.name] + 1 for gap in each.gaps
+            ):
+                stuck.setdefault(each.name, f"{each.ready} of {each.desired} replicas are ready")
+        if not stuck:
+            return "holds", "all were completed"
+        detail = f"not completed: {format_name_list([f'{name} ({why})' for name, why in stuck.items()])}"
+        return self._blocking[min(stuck)] if stuck.keys() <= self._blocking.keys() else "fails", detail
+
     def _check_cost(self, most: float) -> tuple[Outcome | Omission, str]:
         cost, unpriced = self._result.cost, self._result.unpriced
         if cost is None:
@@ -190,9 +274,9 @@ class _ScenarioJudge:
         detail = f"the cost is {format_money(cost)}"
         if unpriced:
             detail += f", without the {pluralize(unpriced, 'node')} that no group prices"
-        return "fails" if cost > most else Omission(
-            "no-price", pluralize(unpriced, "node")
-        ) if unpriced else "holds", detail
+        if cost > most:
+            return "fails", detail
+        return Omission("no-price", pluralize(unpriced, "node")) if unpriced else "holds", detail
 
     def _check_steps(self) -> tuple[Outcome | Omission, str]:
         steps = self._result.steps
@@ -202,8 +286,9 @@ class _ScenarioJudge:
             if step.node:
                 found: Outcome | Omission = "holds" if step.completed else excuses[step] or "fails"
                 self._record([f"node/{step.node}"], found, "blocked-drain", step.obstacle)
-        if not failed:
-            return "holds", "all were completed"
+        rollouts = self._check_rollouts()
+        if not failed or rollouts[0] == "fails":
+            return rollouts
         # A step that goes node by node has no obstacle of its own: its nodes say why it did not complete.
         causes = [each for each in failed if each.node or each.obstacle] or failed
         detail = f"not completed: {format_name_list([each.what for each in causes])}"
@@ -215,12 +300,8 @@ def _iter_limits(expectation: ScenarioExpectation) -> Iterator[_Limit]:
         yield _Limit(
             f"minReady {ready}",
             lambda each: ready.is_met(each.fewest, each.lowest),
-            lambda each: -each.lowest,
-            lambda each: (
-                f"fell to {format_percent_floor(each.lowest) if ready.endswith('%') else each.fewest}"
-                if each.gaps
-                else "had no gap"
-            ),
+            lambda each: -(each.lowest if ready.endswith("%") else each.fewest),
+            lambda each: _describe_fewest(each, as_share=ready.endswith("%")),
             needs_replacements=False,
         )
     if (downtime := expectation.max_downtime) is not None:
@@ -252,3 +333,9 @@ def _iter_limits(expectation: ScenarioExpectation) -> Iterator[_Limit]:
 
 def _wants_replicas_but_none_ready(each: Availability) -> bool:
     return each.desired > 0 and not each.ready
+
+
+def _describe_fewest(each: Availability, *, as_share: bool) -> str:
+    if as_share:
+        return f"fell to {format_percent_floor(each.lowest)}" if each.lowest < 1 else "had no gap"
+    return f"fell to {each.fewest}" if each.gaps or each.fewest < each.initial else f"had {each.fewest} ready"

@@ -21,6 +21,12 @@ ACCEPTABLE_REASONS: Final = {
     "absent-owner": "the dump lacks the owners of their pods",
     "operator": "no operator runs that would replace their pods",
     "unlike-replacement": "their new pods differ from those in the dump",
+    "unlike-dump": "the copy does not keep them as they are in the dump",
+    "absent-object": "the dump lacks objects that decide where their pods may run",
+    "platform": "nothing shows that their images run on the operating system or architecture of their new nodes",
+    "local-data": "their pods moved away from the data on their nodes",
+    "stranded": "no node that they could use is left",
+    "unfinished": "they did not finish, and no expectation is about that",
     "volume": "their volumes are not modelled",
     "devices": "the dump lacks the devices that they claim",
     "scheduler": "their scheduler does not run",
@@ -50,6 +56,10 @@ class Omission(NamedTuple):
 
     reason: str
     detail: str = ""
+
+
+NOTHING_CHECKED: Final = Omission(NOT_TRIED, "nothing that was asked about could be checked")
+"""This can't be accepted, so accepting everything else does not give a yes."""
 
 
 class LedgerEntry(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -3,7 +3,7 @@
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -45,26 +45,26 @@ class ClusterObserver:
 
     async def start(
         self,
-        on_node: Callable[[float, Node | None, Node | None], None],
-        on_pod: Callable[[float, Pod | None, Pod | None], None],
+        on_node: Sequence[Callable[[float, Node | None, Node | None], None]],
+        on_pod: Sequence[Callable[[float, Pod | None, Pod | None], None]],
         *,
         has_autoscalers: bool,
     ) -> tuple[Lister[Node], Lister[Pod]]:
         """Starts the informers, owners before dependents. Returns once all existing objects have been processed."""
         measured = self._measured
         measured.collector.has_begun = False
-        nodes: Lister[Node] = await self._start_informer(Node, measured.on_node_change, on_node)
+        nodes: Lister[Node] = await self.start_informer(Node, measured.on_node_change, *on_node)
         for kind in CONTROLLERS:
-            await self._start_informer(kind, measured.tracker.on_controller_change)
+            await self.start_informer(kind, measured.tracker.on_controller_change)
         if has_autoscalers:
-            await self._start_informer(HorizontalPodAutoscaler, measured.on_autoscaler_change)
-        await self._start_informer(Event, measured.on_event_change)
-        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change, on_pod)
+            await self.start_informer(HorizontalPodAutoscaler, measured.on_autoscaler_change)
+        await self.start_informer(Event, measured.on_event_change)
+        pods: Lister[Pod] = await self.start_informer(Pod, measured.on_pod_change, *on_pod)
         measured.begin(self._cluster.system.clock.now(), nodes.list(), pods.list())
         self._tasks.start(self._diagnose_availability_gaps(), name="causes")
         return nodes, pods
 
-    async def _start_informer(
+    async def start_informer(
         self, kind: type[Any], *takers: Callable[[float, Any, Any], None]
     ) -> Lister[Any]:
         cluster = self._cluster

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kube.actors.node.failures import NodeFailureInjector
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery import config_files
 from kube.apimachinery.errors import AlreadyExistsError, ApiError, is_not_found
@@ -29,6 +29,7 @@ from kube.simulation.scenario.inputs.manifests import instantiate_workload_copy,
 from kube.simulation.scenario.inputs.shared_load import compute_container_cpu_usage, total_usage_at
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import object_reference
+from kube.simulation.scenario.provisioner import provision_volume, waits_for_driver
 from kube.simulation.scenario.steps import FIELD_MANAGER, AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import ScenarioCluster
 from kube.why.evidence import Finding
@@ -163,6 +164,13 @@ class ScenarioExecutor:
 
     def on_pod_change(self, _: float, old: Pod | None, new: Pod | None) -> None:
         self._cluster.volumes.on_pod_change(old, new)
+
+    def on_claim_change(
+        self, _: float, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
+    ) -> None:
+        """Provisions the PVCs that begin to wait for a driver. One that waits in the dump already stays pending."""
+        if old and new and waits_for_driver(new) and not waits_for_driver(old) and not self._tasks.closed:
+            self._tasks.start(provision_volume(self._client, new), name="provisioning")
 
     def _get_container_usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
         name, ready = self._tracker.get_workload_readiness(pod)

@@ -161,7 +161,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     desired: int
     """The number of desired replicas at the end of the run."""
     fewest: int
-    """The lowest ready count during any shortage of replicas. Without a shortage, the final ready count."""
+    """The lowest ready count at any time, apart from the normal startup of a new workload."""
     lowest: float
     """The lowest ratio of ready to desired replicas."""
     downtime: float
@@ -176,6 +176,8 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     """The number of ready replicas over time, with one value for each time period of the run."""
     desired_over_time: tuple[float, ...]
     """The number of desired replicas in each period."""
+    stopped: float = 0.0
+    """The seconds for which the workload was deleted or scaled to zero, after it had run."""
 
     @classmethod
     def from_stats(cls, replicas: WorkloadAvailabilityStats, now: float) -> "Availability":
@@ -193,6 +195,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
             lowest=replicas.lowest,
             downtime=round(replicas.downtime, 3),
             recovery=round(replicas.recovery, 3),
+            stopped=round(replicas.stopped, 3),
             gap_count=replicas.gap_count,
             gaps=tuple(
                 AvailabilityGap(
@@ -298,12 +301,14 @@ class AutoscalerAtMaximum(_CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class ControlPlaneLoss(_CamelCaseStruct, frozen=True, kw_only=True):
-    """The first moment at which the nodes of etcd, or of the control plane, had no majority."""
+    """The first moment at which etcd had no majority, or no API server was left."""
 
     at: float
     """The time, in seconds of scenario time."""
     nodes: tuple[str, ...]
     """The members that were down."""
+    what: str = "its majority"
+    """What the control plane lost: ``its majority`` or ``its last API server``."""
 
 
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):

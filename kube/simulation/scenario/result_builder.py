@@ -129,7 +129,11 @@ def build_scenario_result(
         autoscalers_at_maximum=tuple(_iter_autoscalers_at_maximum(measured, now, group_maxima)),
         control_plane_loss=None
         if quorum.lost_at is None
-        else ControlPlaneLoss(at=round(quorum.lost_at, 3), nodes=quorum.lost),
+        else ControlPlaneLoss(
+            at=round(quorum.lost_at, 3),
+            nodes=quorum.lost,
+            what="its last API server" if quorum.has_quorum else "its majority",
+        ),
         **facts,
     )
 

@@ -2,22 +2,27 @@
 
 import asyncio
 import os
-from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from math import ceil, inf
-from typing import Final
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_pod_active
+from kube.api.types.apps_v1 import DaemonSet, Deployment, StatefulSet
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
-from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.batch_v1 import Job
+from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
+from kube.apimachinery.meta.accessor import has_condition
+from kube.apimachinery.time import to_seconds
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
+from kube.client.cache.lister import Lister
 from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
@@ -25,6 +30,7 @@ from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 from kube.simulation.scenario.coverage import Coverage, find_dump_omissions, find_quota_omissions
 from kube.simulation.scenario.cross_checks import check_steps
+from kube.simulation.scenario.end_state import describe_unfinished, find_stranded, has_never_started
 from kube.simulation.scenario.expectations import judge_scenario
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
@@ -32,12 +38,13 @@ from kube.simulation.scenario.inputs.manifests import has_pods
 from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_unsimulated_features
 from kube.simulation.scenario.ledger import Omission, parse_accepted_reasons
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
-from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
+from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
 from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.node_kinds import NodeKinds
 from kube.simulation.scenario.measuring.periods import PERIODS
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
+from kube.simulation.scenario.names import object_reference
 from kube.simulation.scenario.observer import ClusterObserver
 from kube.simulation.scenario.player import ScenarioExecutor
 from kube.simulation.scenario.reporting.redaction import redact_scenario
@@ -57,6 +64,8 @@ EPOCH: Final = 1_767_225_600.0
 """The wall-clock time at which a virtual-time run starts: 2026-01-01 00:00 UTC."""
 PROGRESS_REPORTS: Final = 1000
 """The number of progress reports per run."""
+_COPY_SETTLE_SECONDS: Final = 1.0
+"""For this long, the components react to a dump before the scenario begins."""
 _STEP_POLL_SECONDS: Final = 30
 """Seconds between checks of whether the scenario's steps have all finished. Used only if the run is set to
 end after its last step.
@@ -78,7 +87,7 @@ class Progress(Struct, frozen=True, kw_only=True):
 
 Report = Callable[[Progress], object]
 Connect = Callable[[Cluster], Awaitable[None]]
-Inspect = Callable[[ScenarioCluster], Awaitable[None]]
+Inspect = Callable[[ScenarioCluster, Trial], Awaitable[None]]
 
 
 def simulate(
@@ -140,7 +149,7 @@ class ScenarioRun:
         - ``connect``: is called with the cluster, and must return once an external scheduler is running.
         - ``log``: receives a CSV row for each pod.
         - ``settle``: the run ends this many seconds after its last step, and the duration is only an upper limit.
-        - ``inspect``: is called with the cluster at the end.
+        - ``inspect``: is called with the cluster and the evidence at the end.
         - ``accepted``: the reasons for not being checked that the outcome disregards.
         """
         self.loaded = loaded
@@ -150,7 +159,8 @@ class ScenarioRun:
         self._connect = connect
         workloads = [name for name, objects in loaded.objects.items() if has_pods(objects)]
         tasks = {each.name for each in loaded.scenario.workloads if each.arrivals is not None}
-        tracker = AvailabilityTracker(loaded.scenario.duration / PERIODS, tasks)
+        temporary = {each.name for each in loaded.scenario.workloads if each.lifetime is not None}
+        tracker = AvailabilityTracker(loaded.scenario.duration / PERIODS, tasks, temporary)
         collector = StatsCollector(loaded.scenario.duration, workloads, tracker.name_workload)
         fleet = NodeCostTracker(collector.length, self._node_group_and_price)
         self._measured = ScenarioMeasurements(collector, tracker, fleet, log, loaded.loads)
@@ -231,10 +241,10 @@ class ScenarioRun:
         await player.create_prerequisites()
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
         objects = loaded.all_objects()
-        has_autoscalers = any(isinstance(obj, HorizontalPodAutoscaler) for obj in objects)
-        nodes, pods = await observer.start(
-            player.on_node_change, player.on_pod_change, has_autoscalers=has_autoscalers
-        )
+        schedulers = loaded.profiles if self._connect is None else None
+        coverage = Coverage(loaded.origin, objects, schedulers, measured.tracker.name_workload)
+        nodes, pods = await self._start_observing(observer, player, coverage)
+        await cluster.skip_unread_statuses()
         input_nodes = nodes.list()
         input_pods = self._name_workloads(loaded.origin.objects_of_kind(Pod) if loaded.origin else ())
         steps = AdminActionRunner(
@@ -262,7 +272,6 @@ class ScenarioRun:
             await observer.record_availability_gap_causes(replicas)
         if tasks.failure is not None:
             raise tasks.failure
-        schedulers = loaded.profiles if self._connect is None else None
         result = build_scenario_result(
             measured,
             max(end, self.now),
@@ -279,55 +288,134 @@ class ScenarioRun:
             duration=duration,
             outages=_scheduled_outages(scenario, end),
             steps=tuple(steps.results),
-            notes=(*loaded.notes, *describe_unsimulated_features(objects, schedulers)),
+            notes=(
+                *loaded.notes,
+                *describe_unsimulated_features(objects, schedulers, has_drivers=loaded.origin is not None),
+            ),
         )
         check_steps(result.steps)
-        trial = self._build_trial(
-            result, Coverage(objects, schedulers), (input_nodes, input_pods), (nodes.list(), pods.list())
+        trial = await self._build_trial(
+            cluster, result, coverage, (input_nodes, input_pods), (nodes.list(), pods.list())
         )
         if self._inspect is not None:
-            await self._inspect(cluster)
+            await self._inspect(cluster, trial)
         return trial
+
+    async def _start_observing(
+        self, observer: ClusterObserver, player: ScenarioExecutor, coverage: Coverage
+    ) -> tuple[Lister[Node], Lister[Pod]]:
+        origin = self.loaded.origin
+        listeners: Sequence[ScenarioExecutor | Coverage] = (player, coverage) if origin else (player,)
+        nodes, pods = await observer.start(
+            [each.on_node_change for each in listeners],
+            [each.on_pod_change for each in listeners],
+            has_autoscalers=any(
+                isinstance(obj, HorizontalPodAutoscaler) for obj in self.loaded.all_objects()
+            ),
+        )
+        if origin is not None:
+            await observer.start_informer(
+                PersistentVolumeClaim, player.on_claim_change, coverage.on_claim_change
+            )
+        if origin is not None and origin.is_dump:
+            await asyncio.sleep(_COPY_SETTLE_SECONDS)
+            self._measured.tracker.epoch += _COPY_SETTLE_SECONDS
+            coverage.compare_copy(nodes.list(), pods.list())
+        return nodes, pods
 
     def _name_workloads(self, pods: Iterable[Pod]) -> list[tuple[Pod, str]]:
         return [(pod, self._measured.tracker.name_workload(pod)) for pod in pods]
 
-    def _build_trial(
+    async def _build_trial(
         self,
+        cluster: ScenarioCluster,
         result: Result,
         coverage: Coverage,
         start: tuple[Sequence[Node], Sequence[tuple[Pod, str]]],
         end: tuple[Sequence[Node], Sequence[Pod]],
     ) -> Trial:
-        (input_nodes, initial), (nodes, pods), origin = start, end, self.loaded.origin
-        final = self._name_workloads(pods)
-        samples = {workload: pod for pod, workload in final}
-        added = {each.name for each in result.availability if each.name in samples} - {
-            name for _, name in initial
+        input_nodes, initial = start
+        nodes, pods = end
+        loaded = self.loaded
+        final: dict[str, list[Pod]] = defaultdict(list)
+        for pod, workload in self._name_workloads(pods):
+            final[workload].append(pod)
+        changed = loaded.list_changed_objects()
+        known = {name for pod, name in initial if is_pod_active(pod)}
+        added = sorted(({each.name for each in result.availability} | changed.keys()) & final.keys() - known)
+        kinds: Sequence[type[Any]] = (Deployment, StatefulSet, DaemonSet, Job)
+        workloads = {object_reference(obj): obj for kind in kinds for obj in await cluster.reader.list(kind)}
+        templates = {
+            name: workloads[name].spec.template.spec
+            for name in map(object_reference, loaded.created_objects())
+            if name in workloads
         }
-        omissions: list[tuple[str, Omission]] = []
-        if origin is not None:
-            is_extended = bool(added) or any(map(has_pods, self.loaded.objects.values()))
+        omissions = list(coverage.node_omissions)
+        if (origin := loaded.origin) is not None:
+            is_extended = bool(added) or any(map(has_pods, loaded.objects.values()))
             omissions += find_dump_omissions(origin, initial)
             omissions += find_quota_omissions(
                 origin, initial, pods, result.availability, has_new_workloads=is_extended
             )
+            left = {node.metadata.name for node in nodes}
+            removed = [node for node in input_nodes if node.metadata.name not in left]
+            omissions += (
+                (name, Omission("stranded")) for name in find_stranded(origin.stored.values(), removed, nodes)
+            )
+        unfinished, unstarted = self._find_unfinished(workloads, pods, cluster.system.clock.now())
         return Trial(
             result=result,
             input_nodes=input_nodes,
-            input_pods=list(coverage.follow_pods(initial, final)),
+            input_pods=list(coverage.follow_pods(initial, pods, templates)),
             omissions=omissions,
             added_workloads={
-                name: tuple(coverage.find_omissions(samples[name], is_from_dump=False))
-                for name in sorted(added)
+                name: (
+                    *coverage.find_omissions(final[name][0], is_from_dump=False),
+                    *coverage.compare_platforms(final[name][0], (pod.spec.node_name for pod in final[name])),
+                )
+                for name in added
             },
             has_drains=any(
-                step.action in ("drain", "upgrade", "interrupt") for step in self.loaded.scenario.steps
+                step.action in ("drain", "upgrade", "interrupt") for step in loaded.scenario.steps
             ),
             nodes=nodes,
             pods=pods,
-            placed=Counter(workload for pod, workload in final if pod.spec.node_name and is_pod_active(pod)),
+            pods_by_workload=dict(final),
+            placed=Counter(
+                name
+                for name, own in final.items()
+                for pod in own
+                if pod.spec.node_name and is_pod_active(pod)
+            ),
+            changed=changed,
+            unfinished=unfinished,
+            unstarted_jobs=unstarted,
+            coverage=coverage,
         )
+
+    def _find_unfinished(
+        self, workloads: Mapping[str, Any], pods: Sequence[Pod], now: float
+    ) -> tuple[dict[str, str], dict[str, float]]:
+        """Returns the fields ``unfinished`` and ``unstarted_jobs`` of the Trial."""
+        owners = {each.uid for pod in pods if pod.spec.node_name for each in pod.metadata.owner_references}
+        dumped = self.loaded.origin.objects_of_kind(Job) if self.loaded.origin else ()
+        failed = {job.metadata.uid for job in dumped if has_condition(job.status.conditions, "Failed")}
+        queues = {each.name for each in self.loaded.scenario.workloads if each.arrivals is not None}
+        unfinished = {}
+        unstarted = {}
+        for name, obj in workloads.items():
+            created = obj.metadata.creation_timestamp
+            age = min(self.now, now - to_seconds(created)) if created else self.now
+            # A CronJob can create a Job in the last instant of the run.
+            if obj.metadata.uid in failed or age < 1:
+                continue
+            if isinstance(obj, Job) and has_never_started(obj, owners):
+                unstarted[name] = age
+            # Of work that keeps arriving, some is always unfinished.
+            is_queued = obj.spec.template.metadata.labels.get(WORKLOAD_LABEL) in queues
+            if not is_queued and (why := describe_unfinished(obj, owners)):
+                unfinished[name] = why
+        return unfinished, unstarted
 
     async def _wait_until_finished(self, scenario: Scenario, steps: AdminActionRunner) -> None:
         """Waits for the scenario to end, and reports progress meanwhile."""

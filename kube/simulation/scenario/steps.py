@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from itertools import count
+from itertools import count, filterfalse
 from math import inf
 from typing import Final
 
@@ -28,6 +28,9 @@ from kube.kubelet.simulated.node_groups import (
     find_node_group,
     split_replacement_name,
 )
+from kube.simulation.scenario.coverage import is_job_pod, is_movable
+from kube.simulation.scenario.cross_checks import compute_free_room, find_exhausted_resource
+from kube.simulation.scenario.end_state import find_stranded, needs_node_later
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
@@ -76,6 +79,7 @@ class AdminActionRunner:
         self._pods = pods
         self._now = now
         self._explain_pod_scheduling = explain
+        self._dormant = list(filter(needs_node_later, loaded.origin.stored.values() if loaded.origin else ()))
         self._replacements: set[str] = set()
         """The names of the nodes that upgrades have started."""
         self._rng = SeededRandom(cluster.config.seed or 0).fork("steps")
@@ -253,11 +257,15 @@ class AdminActionRunner:
         """Drains the nodes as a termination handler would, and removes them at the deadline in any case.
         Returns whether their pods had left by then.
         """
-        is_drained = deadline <= self._now() or await self._drain(nodes, entry, deadline)
+        if deadline > self._now():
+            is_drained = await self._drain(nodes, entry, deadline)
+        else:
+            pods = [pod for name in nodes for pod in await self._list_pods_on_node(name)]
+            is_drained = all(is_pod_terminal(pod) or not _is_evicted_by_drain(pod) for pod in pods)
         await asyncio.sleep(max(deadline - self._now(), 0))
         if not is_drained:
             why = f"The notice ended before all pods had left. {self.results[entry].obstacle}"
-            self._update_step_result(entry, obstacle=why)
+            self._update_step_result(entry, obstacle=why.strip())
         for name in nodes:
             await self._remove_node(name, entry)
         return is_drained
@@ -346,15 +354,35 @@ class AdminActionRunner:
         record = self._measured.collector.nodes[node.metadata.name]
         return record.allocatable.get("cpu", 0), record.fullness.value
 
+    async def _explain_why_node_stays(self, node: Node, pods: Sequence[Pod]) -> str:
+        """Returns what rules out the node's removal even before a drain, or an empty string."""
+        if find_control_plane_nodes([node], pods):
+            return "It belongs to the control plane"
+        if bound := [object_reference(pod) for pod in pods if _would_not_be_recreated(pod)]:
+            return f"No controller would replace {format_name_list(bound)}"
+        others = [each for each in await self._client.list(Node) if each.metadata.name != node.metadata.name]
+        if stranded := list(find_stranded(self._dormant, [node], others)):
+            return f"It is the last node for {format_name_list(stranded)}"
+        scenario = self._loaded.scenario
+        # A drain that can't succeed is expensive. Skip it unless something may make room meanwhile.
+        if (
+            self._loaded.changes_only_nodes
+            and len(scenario.steps) == 1
+            and not (scenario.nodes or scenario.pods)
+        ):
+            rooms = compute_free_room(others, filterfalse(is_job_pod, self._pods.list()))
+            if resource := find_exhausted_resource(
+                rooms, [pod for pod in pods if is_movable(pod) and not is_job_pod(pod)]
+            ):
+                return f"Other nodes have no room for its pods: they lack {resource}"
+        return ""
+
     async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
         pods = await self._list_pods_on_node(name)
-        if removes and find_control_plane_nodes([node], pods):
-            self._update_step_result(entry, obstacle="It belongs to the control plane")
-            return False
-        if removes and (bound := [object_reference(pod) for pod in pods if _would_not_be_recreated(pod)]):
-            self._update_step_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
+        if removes and (obstacle := await self._explain_why_node_stays(node, pods)):
+            self._update_step_result(entry, obstacle=obstacle)
             return False
         losses = windows[entry] = {}
         waiting, deadline = len(self._measured.collector.waiting), self._now() + timeout
@@ -362,6 +390,14 @@ class AdminActionRunner:
         is_drained = await self._drain([name], entry, deadline)
         stuck = await self._wait_for_job_pods(pods, earlier, deadline) if removes and is_drained else ""
         is_recovered = await self._wait_for_recovery(losses, waiting, deadline) and not stuck
+        # A pod with a nodeName, or one that tolerates the cordon, can come back.
+        if (
+            removes
+            and is_drained
+            and (returned := list(filter(is_movable, await self._list_pods_on_node(name))))
+        ):
+            stuck = f"These pods came back to it: {format_name_list([*map(object_reference, returned)])}"
+            is_recovered = False
         impacts = [await self._measure_impact(replicas, losses) for replicas in list(losses)]
         self._update_step_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
         if removes and is_drained and is_recovered:

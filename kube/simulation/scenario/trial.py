@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Node, Pod
-from kube.simulation.scenario.coverage import InputPod, is_movable
+from kube.simulation.scenario.coverage import Coverage, InputPod, is_movable
 from kube.simulation.scenario.ledger import BLOCKING_REASONS, OWNER_REASONS, Ledger, Omission
 from kube.simulation.scenario.result import Result, StepResult
 
@@ -23,8 +23,16 @@ class Trial(Struct, frozen=True, kw_only=True):
     nodes: Sequence[Node]
     """The nodes at the end. ``pods`` are the pods at that time."""
     pods: Sequence[Pod]
+    pods_by_workload: Mapping[str, Sequence[Pod]]
     placed: Counter[str]
     """The number of active pods of each workload that have a node at the end."""
+    changed: Mapping[str, float]
+    """The time of the last step that applied or scaled each object."""
+    unfinished: Mapping[str, str]
+    """Says for each unfinished rollout, and each Job that failed or never started, what is wrong."""
+    unstarted_jobs: Mapping[str, float]
+    """For how many seconds each Job has waited that never had a pod on a node."""
+    coverage: Coverage
 
     def open_ledger(self, irrelevant: Collection[str] = ()) -> Ledger:
         """Returns a ledger with an entry for each pod and node of the input, and with the omissions of the

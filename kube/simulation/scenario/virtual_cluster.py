@@ -12,12 +12,14 @@ from kube.actors.node.machine import SimulatedNodes
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node, Pod
 from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import default_node_config
+from kube.controllers.deployment.progress import is_rollout_complete
 from kube.kubelet.config import AlwaysHealthyNodeConfig, KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.kubelet.simulated.node_templates import build_config_like
@@ -54,6 +56,17 @@ class ScenarioCluster(Cluster):
         self._loaded = loaded
         self._node_numbers = count(_FIRST_ADDED_NODE_NUMBER)
         self.volumes = SingleNodeVolumes(loaded.all_objects(), self)
+        self._steady_deployments: set[str] = set()
+
+    async def skip_unread_statuses(self) -> None:
+        """Stops counting replicas in the statuses of Deployments that will have no rollout. Only a rollout reads these
+        counts: the measurements and PodDisruptionBudgets look at the pods.
+        """
+        if self._loaded.changes_only_nodes:
+            deployments = await self.reader.list(Deployment)
+            self._steady_deployments.update(
+                each.metadata.uid for each in deployments if is_rollout_complete(each, each.status)
+            )
 
     def node_parts(self, config: KubeletConfig) -> SimulatedNodes:
         parts = super().node_parts(config)
@@ -109,13 +122,16 @@ class VirtualCluster(ScenarioCluster):
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _EventFilteringTransport(super().component_transport(component, user), component)
+        return _WriteFilteringTransport(
+            super().component_transport(component, user), component, self._steady_deployments
+        )
 
 
-class _EventFilteringTransport:
-    """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and disables watch timeouts."""
+class _WriteFilteringTransport:
+    """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and statuses, and disables watch timeouts."""
 
-    def __init__(self, inner: Transport, component: str) -> None:
+    def __init__(self, inner: Transport, component: str, steady_deployments: set[str]) -> None:
+        self._steady_deployments = steady_deployments
         self._inner = inner
         self._has_events = component != "scheduler"
 
@@ -124,6 +140,12 @@ class _EventFilteringTransport:
             if not self._has_events:
                 raise EventsDisabledError
             if request.verb == "create" and request.body.type != "Warning":
+                return request.body
+        elif request.subresource == "status" and isinstance(request.body, ReplicaSet):
+            owners = {each.uid for each in request.body.metadata.owner_references}
+            if request.body.status.conditions:  # they explain why pods are missing
+                self._steady_deployments -= owners
+            elif not owners.isdisjoint(self._steady_deployments):
                 return request.body
         return await self._inner.call(request)
 

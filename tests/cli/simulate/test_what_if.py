@@ -51,12 +51,16 @@ async def test_a_live_cluster_gets_only_list_requests_and_keeps_its_secrets(tmp_
         before = len(cluster.requests)
         flags = ("--kubeconfig", str(tmp_path / "kubeconfig"), "--write-scenario", str(tmp_path / "asked"))
         done = await asyncio.to_thread(kube, "simulate", "--fit", "deploy/web", *flags, home=tmp_path)
+        dump = tmp_path / "saved.json"
+        saved = await asyncio.to_thread(kube, "simulate", "--save-dump", str(dump), *flags[:2], home=tmp_path)
         requests = list(cluster.requests)[before:]
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("1 more replica of deployment/web fits.")
     assert "nothing acts on the objects of these kinds: Monitor" in done.stdout
     assert {each.verb for each in requests} == {"list"}
     assert not {each.resource for each in requests} & {"secrets", "configmaps"}
+    assert saved.returncode == 0, saved.stderr
+    assert kube("simulate", "--from", str(dump), "--fewest-nodes", home=tmp_path).returncode == 0
     again = kube("simulate", str(tmp_path / "asked" / "fit.yaml"), "-o", "json", home=tmp_path)
     assert json.loads(again.stdout)["availability"][0]["ready"] == 3
 
@@ -68,6 +72,7 @@ async def test_a_live_cluster_gets_only_list_requests_and_keeps_its_secrets(tmp_
         (("--survive",), 2, "needs either --from with a dump, or --kubeconfig"),
         (("s.yaml", "--from", str(DUMP)), 2, "--from is for a question"),
         (("--survive", "--from", str(DUMP), "--real-time"), 2, "--real-time is for scenarios"),
+        (("--save-dump", "x", "--survive"), 2, "--save-dump takes only"),
         (("--survive", "--from", "absent"), 1, "absent: No such file"),
         (("--survive", "--from", str(DUMP), "--accept", "all"), 2, "all is not a reason: the choices are"),
         (("--fit", "absent.yaml", "--from", str(DUMP)), 1, "cannot read absent.yaml"),

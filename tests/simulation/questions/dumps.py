@@ -8,6 +8,7 @@ from typing import Any
 from kube import Snapshot
 from kube.simulation.questions.simulator import Simulator
 from kube.simulation.scenario.inputs.origin import SourceCluster
+from kube.snapshots.marks import LISTED_KINDS
 
 Tree = dict[str, Any]
 ZONE = "topology.kubernetes.io/zone"
@@ -27,7 +28,11 @@ _WAITS = [
 
 
 def stored(version: str, kind: str, name: str, meta: Mapping[str, Any] = {}, **fields: Any) -> Tree:
-    scope = {} if kind in ("Node", "PersistentVolume") else {"namespace": "default"}
+    scope = (
+        {}
+        if kind in ("CSINode", "Namespace", "Node", "PersistentVolume", "StorageClass")
+        else {"namespace": "default"}
+    )
     metadata = {"name": name, "uid": f"{kind}-{name}", "creationTimestamp": _STARTED, **scope, **meta}
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
@@ -167,6 +172,34 @@ def quota(pods: int = 10_000) -> Tree:
 def limit_range(millicpus: int = 100_000) -> Tree:
     limit = {"type": "Container", "max": {"cpu": f"{millicpus}m"}}
     return stored("v1", "LimitRange", "sizes", spec={"limits": [limit]})
+
+
+def cloud_storage(nodes: Iterable[str], disks: int) -> list[Tree]:
+    """The StorageClass ``fast``, whose driver attaches at most this many disks to each node."""
+    driver = {
+        "name": "disk.example.com",
+        "nodeID": "x",
+        "allocatable": {"count": disks},
+        "topologyKeys": [ZONE],
+    }
+    return [
+        stored(
+            "storage.k8s.io/v1",
+            "StorageClass",
+            "fast",
+            provisioner=driver["name"],
+            volumeBindingMode="WaitForFirstConsumer",
+        ),
+        *(stored("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]}) for name in nodes),
+    ]
+
+
+def listed(*kinds: str, count: int | None = 0) -> Tree:
+    """The record that these kinds were listed."""
+    return {"apiVersion": "v1", "kind": "List", LISTED_KINDS: dict.fromkeys(kinds, count), "items": []}
+
+
+COMPLETE = listed("LimitRange", "Namespace", "PodDisruptionBudget", "ResourceQuota")
 
 
 def write_dump(folder: Path, objects: Iterable[Tree]) -> Path:

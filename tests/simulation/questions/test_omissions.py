@@ -19,6 +19,7 @@ from tests.simulation.questions.dumps import (
     deployment,
     job,
     limit_range,
+    listed,
     mounting,
     node,
     owned_by,
@@ -33,9 +34,10 @@ from tests.simulation.scenario.objects import pod_spec, workload
 pytestmark = pytest.mark.long
 
 NODES = [node("a1", "a"), node("b1", "b"), node("b2", "b")]
+NAMESPACES = listed("Namespace")
 WITHOUT_QUOTA = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
 HEALTHY = [*WITHOUT_QUOTA, quota()]
-LIMITS = [quota(), limit_range()]
+LIMITS = [quota(), limit_range(), NAMESPACES]
 OPERATED = pod(
     "db-0", "a1", {"containers": [container("db", 500)]}, owned_by("Database", "db", "example.com/v1")
 )
@@ -138,7 +140,7 @@ def test_running_jobs_keep_their_nodes(tmp_path: Path) -> None:
                 "spec": pod_spec("3", serviceAccountName="own", restartPolicy="Never"),
             },
             "holds",
-            "3 replicas of lab/deployment/new fit.",
+            "3 replicas of lab/pod/new fit.",
         ),
     ],
     ids=["fits", "too many", "too large", "no requests", "absent class", "pod in a new namespace"],
@@ -158,7 +160,7 @@ def test_leaving_out_what_refuses_a_new_workload_gives_no_yes(limits: list[Tree]
     (path := tmp_path / "new.json").write_text(json.dumps(workload("new", 2, cpu="1")))
     assert compute_headroom(simulator(tmp_path, [*WITHOUT_QUOTA, *limits]), path).outcome == "fails"
     answer = compute_headroom(
-        simulator(tmp_path, [*WITHOUT_QUOTA, *(each for each in limits if each in LIMITS)]), path
+        simulator(tmp_path, [*WITHOUT_QUOTA, NAMESPACES, *(each for each in limits if each in LIMITS)]), path
     )
     assert (answer.outcome, reasons(answer)) == ("unchecked", {"no-quotas"})
     assert answer.summary == "10 replicas of deployment/new fit, but quotas could not be checked."
@@ -207,6 +209,13 @@ def test_replicas_that_share_a_disk_fit_only_on_its_node(tmp_path: Path) -> None
         "accessModes": ["ReadWriteOnce"],
         "csi": {"driver": "disk.example.com", "volumeHandle": "one"},
     }
-    objects = [*NODES, quota(), volume, claim, *deployment("db", ["b1"], **mounting("data"))]
+    objects = [
+        *NODES,
+        quota(),
+        listed("CSINode"),
+        volume,
+        claim,
+        *deployment("db", ["b1"], **mounting("data")),
+    ]
     answer = compute_headroom(simulator(tmp_path, objects), "deployment/db")
     assert (answer.outcome, answer.summary) == ("holds", "7 more replicas of deployment/db fit.")

@@ -64,7 +64,7 @@ class Dumped:
 
         (folder / "dump.json").write_bytes(loop.run(main()))
         origin = SourceCluster.from_snapshot(Snapshot.load(folder / "dump.json"))
-        self.simulator = Simulator(origin=origin, dump=folder / "dump.json", folder=folder, denied=())
+        self.simulator = Simulator(origin=origin, dump=folder / "dump.json", folder=folder)
 
     def survival(self, needed: str = "1") -> SimulationAnswer:
         return check_workloads_survive_outages(self.simulator, ReadyThreshold(needed))

@@ -46,13 +46,15 @@ def test_fewer_nodes_than_the_requests_need_are_a_contradiction(tmp_path: Path) 
 
 def test_more_replicas_than_the_room_allows_are_an_error_with_a_status_of_its_own(tmp_path: Path) -> None:
     class HidesRoom(Simulator, frozen=True):
-        def run(self, *arguments: Any, **options: Any) -> Trial:
-            trial = super().run(*arguments, **options)
-            return replace(trial, nodes=trial.nodes[:1])
+        def run(self, *arguments: Any, inspect: Any) -> Trial:
+            return super().run(
+                *arguments,
+                inspect=lambda cluster, trial: inspect(cluster, replace(trial, nodes=trial.nodes[:1])),
+            )
 
     asking = simulator(tmp_path, [node("a1", "a"), node("b1", "b"), *deployment("web", ["a1"])], HidesRoom)
     with (
-        pytest.raises(CommandError, match=r"15 replicas were found to fit.*This is a bug") as caught,
+        pytest.raises(CommandError, match=r"8 replicas were found to fit.*This is a bug") as caught,
         report_contradictions(),
     ):
         compute_headroom(asking, "deployment/web")

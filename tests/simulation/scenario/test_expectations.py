@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from kube.apimachinery.config_files import ConfigFileError
 from kube.cli.simulate.process import format_summary
 from kube.simulation.scenario.reporting.report import render_html_report
 from kube.simulation.scenario.reporting.verdict import format_headline
@@ -12,7 +13,9 @@ from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import simulate
 from tests.simulation.questions import dumps
 from tests.simulation.questions.dumps import Tree, deployment, node
+from tests.simulation.questions.test_comparison import changed
 from tests.simulation.questions.test_omissions import HEALTHY, NODES, OPERATED
+from tests.simulation.questions.test_shortcuts import build_manifests
 from tests.simulation.scenario.objects import play, workload, write
 
 pytestmark = pytest.mark.long
@@ -114,3 +117,55 @@ def test_many_single_replicas_get_one_line(tmp_path: Path) -> None:
     assert "12 workloads with a single replica were down until it was replaced" in text
     assert "deployment/web: 1 of 2 ready" in text
     assert "without service for" not in text
+
+
+WEB = {"workload": "deployment/web"}
+STEPS = {"stepsComplete": True}
+HUGE_JOB = {"apply": build_manifests("Job", 1, {"cpu": "9"})}
+MEANINGS = {
+    "scaled below minReady": ({"scale": "web", "replicas": 1}, {**WEB, "minReady": 2}, "fails"),
+    "never as many as minReady": ({"scale": "web", "replicas": 3}, {"minReady": 3}, "fails"),
+    "deleted": ({"delete": "deployment/web"}, {**WEB, "maxDowntime": 0}, "fails"),
+    "finished rollout": ({"apply": workload("web", 2, cpu="100m")}, {"minReady": 2, **STEPS}, "holds"),
+    "stuck rollout": ({"apply": workload("web", 2, cpu="9")}, STEPS, "fails"),
+    "stuck rollout with ready replicas": (
+        {"apply": workload("web", 2, cpu="9")},
+        {"minReady": 2},
+        "unchecked",
+    ),
+    "scaled beyond the room": ({"scale": "web", "replicas": 25}, STEPS, "fails"),
+    "Job that never starts": (HUGE_JOB, STEPS, "fails"),
+    "long wait": (HUGE_JOB, {"maxWait": "1m"}, "fails"),
+    "short wait": ({"drain": "a1"}, {"maxWait": "1m"}, "holds"),
+    "no notice": ({"interrupt": "a1", "notice": 0}, STEPS, "fails"),
+}
+
+
+@pytest.mark.parametrize(("step", "expectation", "outcome"), MEANINGS.values(), ids=MEANINGS)
+def test_an_expectation_means_what_it_says(
+    step: Tree, expectation: Tree, outcome: str, tmp_path: Path
+) -> None:
+    objects = [dumps.COMPLETE, *NODES, *deployment("web", ["a1", "b1"])]
+    assert play_dump(tmp_path, objects, steps=[{"at": 10, **step}], expect=[expectation]).outcome == outcome
+
+
+@pytest.mark.parametrize(("most", "outcome"), [("40%", "fails"), ("60%", "holds")])
+def test_load_that_is_not_served_can_fail_a_run(most: str, outcome: str, tmp_path: Path) -> None:
+    result = play(tmp_path, workload("web"), load=[{**WEB, "cpu": 8}], expect=[{"maxUnserved": most}])
+    assert (result.outcome, result.expectations[0].detail) == (outcome, "did not serve 50 %")
+
+
+def test_a_replacement_takes_as_long_to_become_ready_as_its_sibling_did(tmp_path: Path) -> None:
+    ready = {"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:02:00Z"}
+    web = changed(deployment("web", ["a1"]), "status", startTime="2026-01-01T00:00:00Z", conditions=[ready])
+    (measured,) = play_dump(tmp_path, [*NODES, *web], steps=DRAIN).availability
+    assert measured.downtime == pytest.approx(120, abs=1)
+
+
+def test_a_row_of_a_trace_runs_on_without_an_end_and_has_a_plausible_count(tmp_path: Path) -> None:
+    workloads = [{"name": "job", "arrivals": {"trace": "jobs.csv"}}]
+    (tmp_path / "jobs.csv").write_text("time,end\n0,\n0,5\n")
+    assert play(tmp_path, workloads=workloads).workloads[0].succeeded == 1
+    (tmp_path / "jobs.csv").write_text("time,count\n0,1000000000\n")
+    with pytest.raises(ConfigFileError, match="from 1 to 150,000"):
+        play(tmp_path, workloads=workloads)

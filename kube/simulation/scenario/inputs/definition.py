@@ -17,7 +17,7 @@ from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import parse_time_field
 from kube.kubelet.simulated.node_groups import MAX_NODE_PROVISION_SECONDS
-from kube.simulation.scenario.inputs.values import NodeCount, RatePerSecond, ReadyThreshold, Seconds
+from kube.simulation.scenario.inputs.values import NodeCount, RatePerSecond, ReadyThreshold, Seconds, Share
 from kube.simulation.scenario.names import did_you_mean_hint
 
 if TYPE_CHECKING:
@@ -178,7 +178,7 @@ class WorkloadCpuLoad(Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class ScenarioExpectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
-    """Limits that a scenario's result must meet. The limits on readiness, downtime and recovery apply to
+    """Limits that a scenario's result must meet. The limits on readiness, downtime, recovery and load apply to
     ``workload``, or to every workload if it is omitted.
     """
 
@@ -186,16 +186,21 @@ class ScenarioExpectation(Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     min_ready: ReadyThreshold | None = None
     max_downtime: Seconds | None = None
     max_recovery: Seconds | None = None
+    max_unserved: Share | None = None
+    max_wait: Seconds | None = None
     max_cost: Annotated[float, Meta(ge=0)] | None = None
     steps_complete: Literal[True] | None = None
 
     def __post_init__(self) -> None:
-        if not self.has_replica_limits and self.max_cost is None and not self.steps_complete:
-            raise ValueError("it needs one of minReady, maxDowntime, maxRecovery, maxCost and stepsComplete")
-        if self.workload and (self.max_cost is not None or self.steps_complete):
+        is_for_cluster = (self.max_wait, self.max_cost, self.steps_complete) != (None, None, None)
+        if not self.has_replica_limits and self.max_unserved is None and not is_for_cluster:
+            raise ValueError(
+                "it needs one of minReady, maxDowntime, maxRecovery, maxUnserved, maxWait, maxCost and stepsComplete"
+            )
+        if self.workload and is_for_cluster:
             raise FieldError(
                 "workload",
-                "maxCost and stepsComplete concern the whole cluster: give them an entry of their own",
+                "maxWait, maxCost and stepsComplete concern the whole cluster: give them an entry of their own",
             )
 
     @property
@@ -247,6 +252,8 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         for index, expectation in enumerate(self.expect):
             if expectation.max_cost is not None and all(group.price is None for group in self.nodes):
                 yield ("expect", index, "maxCost"), "no group of nodes has a price"
+            if expectation.max_unserved is not None and not self.load:
+                yield ("expect", index, "maxUnserved"), "the scenario has no load"
             if expectation.steps_complete and not self.steps:
                 yield ("expect", index, "stepsComplete"), "the scenario has no steps"
 

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from itertools import filterfalse
+from math import inf
 from pathlib import Path
 from typing import Any, Final
 
@@ -80,6 +81,17 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     def name(self) -> str:
         return f"{self.path.stem}, {self.variant}" if self.variant else self.path.stem
 
+    @property
+    def changes_only_nodes(self) -> bool:
+        """Whether the workloads are those of a dump, and nothing changes their templates or sizes."""
+        scenario = self.scenario
+        is_dump = self.origin is not None and self.origin.is_dump
+        return (
+            is_dump
+            and not (scenario.workloads or scenario.load)
+            and all(step.nodes for step in scenario.steps)
+        )
+
     def initial_kubelet_configs(self) -> tuple[KubeletConfig, ...]:
         """Returns the kubelet configurations of the nodes that are running at the start."""
         return *(self.origin.kubelet_configs if self.origin else ()), *self.scenario.node_configs(
@@ -106,6 +118,14 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         """Returns the objects that the scenario's workloads and steps create."""
         applied = [obj for pairs in self.applied.values() for _, obj in pairs]
         return [*(obj for objects in self.objects.values() for obj in objects), *applied]
+
+    def list_changed_objects(self) -> dict[str, float]:
+        """Returns the time of the last step that applies or scales each object."""
+        changed = {}
+        for index, step in sorted(enumerate(self.scenario.steps), key=lambda item: item[1].at):
+            objects = [self.targets[index]] if step.scale else [obj for _, obj in self.applied.get(index, ())]
+            changed.update({object_reference(obj): float(step.at) for obj in objects})
+        return changed
 
     def all_objects(self) -> list[Any]:
         """Returns the objects of the cluster dump and those that the scenario creates."""
@@ -245,6 +265,10 @@ def _load_traces(loaded: LoadedScenario) -> LoadedScenario:
             place = ("workloads", index, "arrivals", "trace")
             found = _load_trace_csv(loaded, arrivals.trace, place, trace.read, arrivals.begin)
             tasks[workload.name] = found.tasks
+            if workload.manifest is msgspec.UNSET and any(each.duration is not None for each in found.tasks):
+                tasks[workload.name] = tuple(
+                    replace(each, duration=inf) if each.duration is None else each for each in found.tasks
+                )
             warnings += found.warnings
     return replace(loaded, tasks=tasks, warnings=tuple(warnings))
 

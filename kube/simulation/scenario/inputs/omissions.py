@@ -33,7 +33,7 @@ def format_note_listing_names(sentence: str, names: Sequence[str]) -> tuple[str,
 
 
 def describe_unsimulated_features(
-    objects: Sequence[Any], schedulers: Collection[str] | None
+    objects: Sequence[Any], schedulers: Collection[str] | None, *, has_drivers: bool
 ) -> Iterator[str]:
     """Yields notes on what is not simulated. ``schedulers`` names the running schedulers, or is None if they
     are unknown.
@@ -62,7 +62,9 @@ def describe_unsimulated_features(
         [name for name, spec in specs.items() if spec.readiness_gates or spec.scheduling_gates],
     )
     yield from format_note_listing_names(
-        "No driver provisions volumes for these StorageClasses",
+        "New volumes take no time and never run out in these StorageClasses"
+        if has_drivers
+        else "No driver provisions volumes for these StorageClasses",
         [
             obj.metadata.name
             for obj in objects

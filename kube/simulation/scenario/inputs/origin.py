@@ -16,6 +16,7 @@ from kube.apimachinery.time import to_seconds
 from kube.apiserver.storage.codec import Codec
 from kube.kubelet.config import KubeletConfig
 from kube.simulation.scenario.inputs.siblings import Siblings
+from kube.snapshots.marks import STAND_IN
 from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import KeyValue
 
@@ -33,6 +34,8 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
     """The decoded objects, keyed by their store key."""
     notes: tuple[str, ...]
     siblings: Siblings
+    present_kinds: frozenset[type]
+    """The kinds that have objects other than stand-ins."""
 
     @classmethod
     def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
@@ -40,7 +43,14 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         stored = dict(_decode_stored_objects(keys, table.list_storage_version_resources()))
         stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
         notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_DISABLED_PREFIX)]
-        return cls(snapshot=snapshot, stored=stored, notes=tuple(notes), siblings=Siblings(stored.values()))
+        present = frozenset(type(obj) for obj in stored.values() if STAND_IN not in obj.metadata.annotations)
+        return cls(
+            snapshot=snapshot,
+            stored=stored,
+            notes=tuple(notes),
+            siblings=Siblings(stored.values()),
+            present_kinds=present,
+        )
 
     def objects_of_kind(self, kind: type[T]) -> list[T]:
         return [obj for obj in self.stored.values() if type(obj) is kind]
@@ -50,8 +60,12 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         return not self.snapshot.time
 
     @property
-    def is_cluster_info(self) -> bool:
-        return self.snapshot.contents.gaps.is_cluster_info
+    def listed_kinds(self) -> tuple[str, ...]:
+        return self.snapshot.contents.gaps.listed_kinds
+
+    def may_lack(self, kind: type) -> bool:
+        """Returns whether the dump has no object of the kind, and does not say that the cluster has none."""
+        return self.is_dump and kind.__name__ not in self.listed_kinds and kind not in self.present_kinds
 
     @property
     def only_namespaces(self) -> tuple[str, ...]:

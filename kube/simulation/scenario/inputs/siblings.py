@@ -4,7 +4,9 @@ Mutating webhooks don't run in the copy. What they would add to a new pod shows 
 controller's pod template and the pods that it already has.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from statistics import median_low
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -12,8 +14,8 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.apps_v1 import DaemonSet, ReplicaSet, StatefulSet
 from kube.api.types.batch_v1 import Job
-from kube.api.types.core_v1 import Container, Pod, PodSpec, ReplicationController
-from kube.apimachinery.meta.accessor import controller_of
+from kube.api.types.core_v1 import Container, Pod, PodSpec, Probe, ReplicationController, TCPSocketAction
+from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.time import to_seconds
 from kube.cri.simulated.behaviour import PREFIX
 from kube.kubelet.container import all_containers
@@ -21,6 +23,9 @@ from kube.kubelet.simulated.pod_rules import PodRule, build_simulation_annotatio
 
 _CONTROLLERS: Final = (DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet)
 _RUN_TIME: Final = f"{PREFIX}run-time"
+_STARTUP_KEYS: Final = (f"{PREFIX}readiness", f"{PREFIX}start", f"{PREFIX}image-pull")
+_MAX_STARTUP_SECONDS: Final = 3600
+"""A pod that turned Ready later than this has probably been Ready before. Its status shows only the last change."""
 
 
 class _Sibling(NamedTuple):
@@ -42,6 +47,7 @@ class Siblings:
         self._newest: dict[tuple[str, str], _Sibling] = {}
         """The key is a namespace and the ``Kind/name`` of a direct or indirect owner."""
         self._run_times: dict[tuple[str, str], dict[str, str]] = {}
+        startups: dict[tuple[str, str], list[int]] = defaultdict(list)
         for pod in objects:
             owner = controller_of(pod.metadata) if isinstance(pod, Pod) else None
             controller = controllers.get(owner.uid) if owner else None
@@ -56,23 +62,29 @@ class Siblings:
                 is_preferred = is_pod_terminal(pod) == name.startswith("CronJob/")
                 if (times := _observe_run_times(pod)) and (is_preferred or key not in self._run_times):
                     self._run_times[key] = times
+                if (seconds := _observe_startup(pod)) is not None:
+                    startups[key].append(seconds)
+        self._startups = {key: median_low(each) for key, each in startups.items()}
+        self.longest_startup = max(self._startups.values(), default=0)
 
     def complete(self, pod: Pod, rules: Sequence[PodRule] = ()) -> Pod:
         """Returns a controller's new pod with what its siblings have beyond their template. It inherits their
-        run time unless it has one from an annotation or from ``rules``.
+        run time and their time to become ready, unless it has these from an annotation or from ``rules``.
         """
         keys = [(pod.metadata.namespace, name) for name in iter_owner_names(pod)]
         key = next((each for each in keys if each in self._newest), None)
         if key is None:
             return pod
-        metadata, times = pod.metadata, self._run_times.get(key)
-        if times:
-            named = replace(pod, metadata=replace(metadata, name=metadata.name or metadata.generate_name))
-            if not any(
-                each.startswith(_RUN_TIME) for each in build_simulation_annotations(named, rules, None)
-            ):
-                metadata = replace(metadata, annotations={**metadata.annotations, **times})
-        return replace(pod, metadata=metadata, spec=_complete_spec(pod.spec, self._newest[key]))
+        metadata = pod.metadata
+        named = replace(pod, metadata=replace(metadata, name=metadata.name or metadata.generate_name))
+        scripted = build_simulation_annotations(named, rules, None)
+        if key in self._run_times and not any(each.startswith(_RUN_TIME) for each in scripted):
+            metadata = replace(metadata, annotations={**metadata.annotations, **self._run_times[key]})
+        spec = _complete_spec(pod.spec, self._newest[key])
+        # Timestamps have whole seconds, so a difference of one may be no time at all.
+        if self._startups.get(key, 0) > 1 and not any(each.startswith(_STARTUP_KEYS) for each in scripted):
+            spec = _delay_readiness(spec, self._startups[key])
+        return replace(pod, metadata=metadata, spec=spec)
 
     def injected(self, namespace: str) -> tuple[str, ...]:
         """Returns the names of the containers that pods of the namespace have, and their templates lack."""
@@ -92,6 +104,29 @@ def _has_current_template(pod: Pod, controller: Any) -> bool:
         own = pod.metadata.labels.get("pod-template-generation")
         current = controller.metadata.annotations.get("deprecated.daemonset.template.generation")
     return not own or not current or own == current
+
+
+def _observe_startup(pod: Pod) -> int | None:
+    """Returns the seconds from the pod's start, or its last restart, until it was Ready."""
+    ready = find_condition(pod.status.conditions, "Ready")
+    restarts = (
+        each.state.running.started_at
+        for each in pod.status.container_statuses
+        if each.restart_count and each.state.running
+    )
+    start = max(filter(None, (pod.status.start_time, *restarts)), default=None)
+    if start is None or ready is None or ready.status != "True" or not ready.last_transition_time:
+        return None
+    seconds = round(to_seconds(ready.last_transition_time) - to_seconds(start))
+    return seconds if 0 <= seconds <= _MAX_STARTUP_SECONDS else None
+
+
+def _delay_readiness(spec: PodSpec, seconds: int) -> PodSpec:
+    """Postpones the first readiness probe, which is much cheaper than failing it until then."""
+    first, *others = spec.containers
+    probe = first.readiness_probe or Probe(tcp_socket=TCPSocketAction(port=1))
+    probe = replace(probe, initial_delay_seconds=max(seconds, probe.initial_delay_seconds))
+    return replace(spec, containers=(replace(first, readiness_probe=probe), *others))
 
 
 def _observe_run_times(pod: Pod) -> dict[str, str]:

@@ -62,6 +62,8 @@ _MAX_TIMESTAMP_SECONDS: Final = 1e11
 """Timestamps at or above this value are assumed to be in milliseconds, microseconds or nanoseconds. In
 seconds, they would be in the year 5138 or later.
 """
+_MAX_COUNT: Final = 150_000
+"""The most pods that Kubernetes supports in a cluster."""
 _MIN_MEMORY_BYTES: Final = 1 << 20
 
 
@@ -100,6 +102,14 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
         tasks.append(task)
     if not tasks:
         raise ConfigFileError(table.source, 0, "", "there are no rows below the header")
+    endless = [line for (line, _), task in zip(rows, tasks, strict=True) if task.duration is None]
+    if 0 < len(endless) < len(tasks):
+        effect = "their pods keep running, unless the workload has a manifest"
+        table.warn(
+            endless[0],
+            "duration",
+            f"{len(endless):,} of {len(tasks):,} rows have no duration or end: {effect}",
+        )
     tasks.sort(key=lambda task: task.at)
     if dates:
         first = tasks[0].at
@@ -165,7 +175,7 @@ class _TraceCsvRowParser:
                 for name in self._cells
                 if name in _RESOURCES or "/" in name
             },
-            count=self._parse_cell("count", _parse_count, "a whole number of 1 or more", 1),
+            count=self._parse_cell("count", _parse_count, f"a whole number from 1 to {_MAX_COUNT:,}", 1),
             priority=self._parse_cell(
                 "priority", _parse_priority, f"a whole number up to {HIGHEST_USER_PRIORITY}"
             ),
@@ -249,7 +259,7 @@ def _parse_priority(text: str, unit: str) -> int:
 
 
 def _parse_count(text: str, unit: str) -> int:
-    if (number := _parse_integer(text, unit)) < 1:
+    if not 1 <= (number := _parse_integer(text, unit)) <= _MAX_COUNT:
         raise ValueError(text)
     return number
 

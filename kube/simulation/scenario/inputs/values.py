@@ -78,12 +78,24 @@ class ReadyThreshold(_CountOrPercentage):
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9
-        # A workload that was always fully ready passes, whatever its size.
-        return lowest == 1 or fewest >= int(self)
+        return fewest >= int(self)
+
+
+class Share(float):
+    """A fraction, written as a percentage."""
+
+    ALLOWED: Final = "0, or a share up to 100% such as 5%"
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        text = _CountOrPercentage.read(given)
+        if text != "0" and not text.endswith("%"):
+            raise ValueError(given)
+        return cls(float(text.removesuffix("%")) / 100)
 
 
 _PARSER_AND_HELP_BY_TYPE: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, NodeCount, ReadyThreshold)
+    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, NodeCount, ReadyThreshold, Share)
 }
 
 

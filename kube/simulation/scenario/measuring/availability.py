@@ -100,6 +100,11 @@ class WorkloadAvailabilityStats:
         self.fewest: int | None = None
         self.lowest = 1.0
         self.downtime = self.recovery = 0.0
+        self.stopped = 0.0
+        self.has_started = False
+        """Whether the workload has been fully ready, or was in the cluster from the beginning."""
+        self.is_temporary = False
+        """Whether the scenario gives it a lifetime, so that its deletion is no loss."""
         self._since = 0.0
 
     def update_counts(self, now: float, ready: int, desired: int) -> None:
@@ -110,6 +115,13 @@ class WorkloadAvailabilityStats:
             # a briefer shortage of replicas only means that new pods are starting
             if now - gap.begin >= MIN_UNREADY_SECONDS:
                 self._update_lowest_ready_ratio(gap)
+        if self.has_started and not self.desired:
+            self.stopped += now - self._since
+        self.has_started = (self.has_started or 0 < desired <= ready) and (
+            desired > 0 or not self.is_temporary
+        )
+        if self.has_started:
+            self.fewest = ready if self.fewest is None else min(self.fewest, ready)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
         self.ready_level.set(now, ready)
@@ -166,9 +178,9 @@ Losses = dict[WorkloadAvailabilityStats, ReplicaLoss]
 class AvailabilityTracker:
     """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
-    def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
+    def __init__(self, length: float, tasks: Collection[str] = (), temporary: Collection[str] = ()) -> None:
         """``length`` is the seconds per data point of a time series. ``tasks`` names the scenario's workloads
-        that run as short-lived pods without a controller.
+        that run as short-lived pods without a controller, and ``temporary`` those that have a lifetime.
         """
         self.workloads: dict[str, WorkloadAvailabilityStats] = {}
         self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
@@ -184,6 +196,7 @@ class AvailabilityTracker:
         """Maps a workload to a function that is called when one of its replicas becomes ready or unready."""
         self._length = length
         self._tasks = tasks
+        self._temporary = temporary
         self._owners: dict[str, WorkloadAvailabilityStats] = {}
         """Maps each controller's UID to its workload."""
         self._pods: dict[str, tuple[WorkloadAvailabilityStats, bool]] = {}
@@ -197,6 +210,9 @@ class AvailabilityTracker:
         self.epoch = epoch
         for replicas in self.workloads.values():
             replicas.initial = replicas.ready
+            if replicas.ready:
+                replicas.has_started = True
+                replicas.fewest = replicas.ready
 
     def on_controller_change(self, now: float, old: Any, new: Any) -> None:
         """Handles a change to an object of a kind in CONTROLLERS. ``old`` is None for a creation, and ``new``
@@ -299,6 +315,7 @@ class AvailabilityTracker:
         name = object_reference(obj)
         if name not in self.workloads:
             self.workloads[name] = WorkloadAvailabilityStats(obj, self._length)
+            self.workloads[name].is_temporary = self.workloads[name].workload in self._temporary
         return self.workloads[name]
 
     def _update_counts(

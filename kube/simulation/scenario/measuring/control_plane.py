@@ -26,14 +26,17 @@ def find_control_plane_nodes(nodes: Sequence[Node], pods: Sequence[Pod]) -> set[
 
 
 class QuorumTracker:
-    """Counts the voting nodes that are up: those of etcd if they are known, or else of the control plane."""
+    """Requires one API server, and a majority of etcd's nodes or, if they are unknown, of the control plane's."""
 
     def __init__(self) -> None:
         self.lost_at: float | None = None
-        """When the majority was first lost."""
+        """When the control plane was first lost."""
         self.lost: tuple[str, ...] = ()
         """The members that were down at that time."""
+        self.has_quorum = True
+        """Whether etcd still had its majority at that time."""
         self._size = 0
+        self._servers: set[str] = set()
         self._members: set[str] = set()
         self._unready: set[str] = set()
         self._off: set[str] = set()
@@ -41,6 +44,15 @@ class QuorumTracker:
     def begin(self, nodes: Sequence[Node], pods: Sequence[Pod]) -> None:
         self._members = find_etcd_nodes(nodes, pods) or find_control_plane_nodes(nodes, pods)
         self._size = len(self._members)
+        self._servers = {
+            pod.spec.node_name
+            for pod in pods
+            if is_mirror_pod(pod) and pod.metadata.labels.get("component") == "kube-apiserver"
+        } or {
+            node.metadata.name
+            for node in nodes
+            if not {"control-plane", "controlplane", "master"}.isdisjoint(get_node_roles(node))
+        }
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         node = new or old
@@ -48,6 +60,7 @@ class QuorumTracker:
         name = node.metadata.name
         if old is None and self._size and is_control_plane_node(node.metadata.labels):
             self._members.add(name)  # it replaces a member, so the size of the majority stays
+            self._servers.add(name)
         self._update(now, self._unready, name, is_down=new is None or not is_node_ready(new))
 
     def record_power(self, now: float, name: str, *, is_off: bool) -> None:
@@ -55,7 +68,10 @@ class QuorumTracker:
 
     def _update(self, now: float, down: set[str], name: str, *, is_down: bool) -> None:
         (down.add if is_down else down.discard)(name)
-        if is_down and name in self._members and self.lost_at is None:
-            up = self._members - self._unready - self._off
-            if 2 * len(up) <= self._size:
-                self.lost_at, self.lost = now, tuple(sorted(self._members - up))
+        if not is_down or self.lost_at is not None:
+            return
+        gone = self._unready | self._off
+        self.has_quorum = name not in self._members or 2 * len(self._members - gone) > self._size
+        if not self.has_quorum or (name in self._servers and self._servers <= gone):
+            self.lost_at = now
+            self.lost = tuple(sorted(self._servers if self.has_quorum else self._members & gone))

@@ -54,7 +54,7 @@ def describe_problems(result: Result) -> list[str]:
     singles = sum(map(_is_replaced_single_replica, workloads))
     outcomes, loss = Counter(each.outcome for each in result.expectations), result.control_plane_loss
     return [
-        *([f"the control plane lost its majority at {format_duration(loss.at)}"] if loss else []),
+        *([f"the control plane lost {loss.what} at {format_duration(loss.at)}"] if loss else []),
         *_count_phrases(
             (outcomes["fails"], "expectation", "failed"),
             (outcomes["unchecked"], "expectation", "could not be checked"),
@@ -234,7 +234,7 @@ def describe_steps(result: Result) -> Iterator[str]:
     """Yields a line for each step, and for what the steps destroyed. For a node-by-node drain, only nodes whose drain was blocked get their own line."""
     if loss := result.control_plane_loss:
         yield (
-            f"At {format_duration(loss.at)}, the control plane lost its majority with {format_name_list(loss.nodes)}. "
+            f"At {format_duration(loss.at)}, the control plane lost {loss.what} with {format_name_list(loss.nodes)}. "
             "A real cluster would replace no pod and update no Service until it is back."
         )
     for each in result.steps:

@@ -1,0 +1,140 @@
+"""A difference between the dump and the run is modelled, harmless, or an entry of the ledger."""
+
+from copy import deepcopy
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube import Snapshot
+from kube.simulation.questions.fewest_nodes import find_fewest_nodes
+from kube.simulation.questions.headroom import compute_headroom
+from kube.simulation.scenario.ledger import ACCEPTABLE_REASONS
+from tests.simulation.questions.dumps import (
+    COMPLETE,
+    Tree,
+    budget,
+    container,
+    deployment,
+    listed,
+    mounting,
+    node,
+    simulator,
+    write_dump,
+    zonal_volume,
+)
+from tests.simulation.questions.test_omissions import reasons, survive
+
+pytestmark = pytest.mark.long
+
+HOST = "kubernetes.io/hostname"
+ANCHOR = deployment("anchor", ["b1"], 2000, nodeSelector={HOST: "b1"})
+BASE = [COMPLETE, node("a1", "a"), node("b1", "b"), *ANCHOR]
+"""The emptier node a1 is the one to remove."""
+WEB = deployment("web", ["a1"])
+WAITING = [{"name": "main", "state": {"waiting": {"reason": "CreateContainerConfigError"}}}]
+UNREADY = [{"name": "main", "ready": False, "state": {"running": {}}}]
+PRESSURE = [{"type": each, "status": "True"} for each in ("Ready", "DiskPressure")]
+
+
+def changed(objects: list[Tree], part: str, **fields: Any) -> list[Tree]:
+    """Returns the objects with other fields in the last one."""
+    last = deepcopy(objects[-1])
+    last[part] |= fields
+    return [*objects[:-1], last]
+
+
+def disk(**source: Any) -> list[Tree]:
+    volume, claim = zonal_volume("data", "a")
+    return [
+        *changed(
+            [claim, volume], "spec", nfs=None, nodeAffinity=None, accessModes=["ReadWriteOnce"], **source
+        ),
+        *deployment("db", ["a1"], **mounting("data")),
+    ]
+
+
+DIFFERENCES = {
+    "none": (WEB, ""),
+    "environment": (
+        changed(WEB, "spec", containers=[{**container("main", 500), "env": [{"name": "A"}]}]),
+        "",
+    ),
+    "host port": (
+        changed(
+            WEB,
+            "spec",
+            containers=[{**container("main", 500), "ports": [{"containerPort": 1, "hostPort": 1}]}],
+        ),
+        "unlike-replacement",
+    ),
+    "a field that no code names": (changed(WEB, "spec", hostIPC=True), "unlike-replacement"),
+    "selected label": (
+        [
+            *changed([budget("x")], "spec", selector={"matchLabels": {"role": "primary"}}),
+            *changed(WEB, "metadata", labels={**WEB[-1]["metadata"]["labels"], "role": "primary"}),
+        ],
+        "unlike-replacement",
+    ),
+    "pod that heals": (
+        changed(WEB, "status", phase="Pending", conditions=[], containerStatuses=WAITING),
+        "unlike-dump not-ready",
+    ),
+    "replacement that heals": (changed(WEB, "status", conditions=[], containerStatuses=UNREADY), "not-ready"),
+    "pending pod that finds a node": (deployment("web", [""]), "unlike-dump"),
+    "node condition": ([*WEB, *changed([node("b1", "b")], "status", conditions=PRESSURE)], "unlike-dump"),
+    "architecture": (
+        [
+            *WEB,
+            node("b1", "b", {"kubernetes.io/arch": "arm64"}),
+            node("a1", "a", {"kubernetes.io/arch": "amd64"}),
+        ],
+        "platform",
+    ),
+    "hostPath": (disk(hostPath={"path": "/data"}), "local-data"),
+    "no CSINodes": (disk(csi={"driver": "disk.example.com", "volumeHandle": "x"}), "absent-object"),
+    "filtered dump": ([*WEB, listed("PodDisruptionBudget", count=2)], "unread no-budgets"),
+    "forbidden kind": ([*WEB, listed("CronJob", count=None)], "unread"),
+}
+
+
+@pytest.mark.parametrize(("objects", "expected"), DIFFERENCES.values(), ids=DIFFERENCES)
+def test_only_a_harmless_difference_allows_a_yes(objects: list[Tree], expected: str, tmp_path: Path) -> None:
+    answer = find_fewest_nodes(simulator(tmp_path, [*BASE, *objects]))
+    assert (answer.outcome, reasons(answer)) == ("unchecked" if expected else "holds", set(expected.split()))
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        zonal_volume("data", "a"),
+        deployment("idle", [], nodeSelector={HOST: "a1"}),
+        deployment("pinned", ["a1"], nodeName="a1"),
+    ],
+    ids=["unused volume", "workload at zero", "nodeName"],
+)
+def test_the_last_node_that_something_can_use_stays(objects: list[Tree], tmp_path: Path) -> None:
+    assert find_fewest_nodes(simulator(tmp_path, [*BASE, *objects])).summary == "2 of 2 nodes hold all pods."
+
+
+def test_a_workload_at_zero_is_not_known_to_escape_the_webhooks_of_its_namespace(tmp_path: Path) -> None:
+    objects = [*BASE, *deployment("idle", []), *deployment("web", ["a1"], sidecar=100)]
+    assert reasons(compute_headroom(simulator(tmp_path, objects), "deployment/idle")) == {
+        "unlike-replacement"
+    }
+
+
+def test_accepting_everything_is_no_yes_if_nothing_was_checked(tmp_path: Path) -> None:
+    objects = [node("a1", "a"), *deployment("huge", [""], 9000)]
+    assert survive(tmp_path, objects, *ACCEPTABLE_REASONS).outcome == "unchecked"
+
+
+def test_a_dump_includes_linked_folders_but_not_those_above_it(tmp_path: Path) -> None:
+    for name, objects in (("dump", [node("a1", "a")]), ("other", [node("b1", "b")])):
+        (tmp_path / name).mkdir()
+        write_dump(tmp_path / name, objects)
+    (tmp_path / "dump/linked").symlink_to(tmp_path / "other")
+    (tmp_path / "dump/above").symlink_to(tmp_path)
+    snapshot = Snapshot.load(tmp_path / "dump")
+    assert len(snapshot.contents.nodes) == 2
+    assert any(note.endswith(": above") for note in snapshot.notes)
