@@ -1,4 +1,4 @@
-"""The schema of a scenario file. docs/guides/scenarios.md describes the fields. Does no I/O."""
+"""The schema of a scenario file. docs/reference/scenario-files.md describes the fields. Does no I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from math import ceil, floor

@@ -1,5 +1,5 @@
 """Parses a trace: a CSV table in which each row is a task or a group of identical tasks.
-docs/guides/scenarios.md lists the columns. Does no I/O.
+docs/reference/scenario-files.md lists the columns. Does no I/O.
 """
 
 import re
