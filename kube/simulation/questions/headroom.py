@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import has_ephemeral_volume, is_pod_active
 from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.resources import to_amounts
@@ -284,9 +285,14 @@ class _Probe:
         self._config = load_scheduler_config(config)
         names = map(object_reference, scale_workload(workload, count))
         pods = [pod for name in names for pod in trial.pods_by_workload.get(name, ())]
-        self._placed = [pod for pod in pods if pod.spec.node_name and is_pod_active(pod)][:count]
-        self._pending = [pod for pod in pods if not pod.spec.node_name and is_pod_active(pod)]
         known = {each.pod.metadata.uid for each in trial.input_pods}
+        nodes = {node.metadata.name for node in trial.nodes if is_node_ready(node)}
+        # A template's nodeName can name a node that does not exist. Pods of the dump count wherever they are.
+        bound = (pod for pod in pods if pod.spec.node_name and is_pod_active(pod))
+        self._placed = [pod for pod in bound if pod.spec.node_name in nodes or pod.metadata.uid in known][
+            :count
+        ]
+        self._pending = [pod for pod in pods if not pod.spec.node_name and is_pod_active(pod)]
         self._new = [pod for pod in pods if pod.metadata.uid not in known]
         self._omissions = list(trial.added_workloads.get(object_reference(workload), ()))
         for pod in (self._pending or self._new)[:1]:
@@ -312,6 +318,8 @@ class _Probe:
             None,
         ):
             return _Headroom(total, rejected.status.message)  # by the kubelet that its nodeName names
+        if not total and self._new and (pinned := get_pod_spec(self._workload).node_name):
+            return _Headroom(0, f"Its nodeName is {pinned}, and no such node is Ready.")
         if total < self._count:
             return await self._explain_missing_pods()
         if isinstance(self._workload, DaemonSet):

@@ -107,6 +107,13 @@ def test_the_workloads_of_a_file_must_fit_together(replicas: int, outcome: str, 
         assert [row[2] for row in answer.rows] == ["4", "4", "2"]
 
 
+@pytest.mark.parametrize(
+    "spec", [{"nodeName": "absent"}, {"nodeName": "n0", "cpu": "5"}], ids=["absent", "full"]
+)
+def test_no_replica_fits_on_a_named_node_that_cannot_run_it(spec: Tree, tmp_path: Path) -> None:
+    assert fit(tmp_path, [*NODES, dumps.listed("Pod")], build_manifests("Pod", 1, spec)).outcome == "fails"
+
+
 def test_a_job_asks_for_no_more_pods_than_its_completions(tmp_path: Path) -> None:
     (job,) = build_manifests("Job", 50, {})
     job["spec"]["completions"] = 2
