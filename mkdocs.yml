@@ -65,6 +65,7 @@ nav:
 - Reference:
   - Commands: docs/reference/commands.md
   - Python API: docs/reference/python-api.md
+  - Scenario files: docs/reference/scenario-files.md
   - Status: docs/reference/status.md
   - Compatibility: docs/reference/compatibility.md
   - Kubernetes versions: docs/reference/versions.md
