@@ -111,6 +111,8 @@ class SpanExporter:
         if self._sending is not None:
             await wait_for_task(self._sending, _CLOSE_SECONDS)
         await self._tasks.aclose()
+        self._dropped.inc(len(self._waiting))
+        self._waiting.clear()
         await self._receiver.aclose()
 
 
