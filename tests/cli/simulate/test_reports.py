@@ -81,7 +81,7 @@ WITHOUT_OUTPUT_OF_THEIR_OWN = {
         "--context",
     ),
     *("--accept", "--log-level", "--write-scenario"),
-    "--kubeconfig",  # test_what_if.py shows that it reads no Secret
+    *("--kubeconfig", "--save-dump"),  # test_what_if.py shows that they read no Secret
 }
 
 
