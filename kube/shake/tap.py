@@ -100,6 +100,7 @@ class RequestInterceptor:
         self._masks = masks
         self._operator = operator
         self._fields: dict[tuple[str, str, str], Fields] = {}
+        self._owners: dict[tuple[str, str, str], set[str]] = {}
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
@@ -349,6 +350,8 @@ class RequestInterceptor:
         if write.is_deletion or not isinstance(result, ObjectResult) or result.object.kind != kind:
             self._fields.pop(key, None)
             return write
+        old_owners = self._owners.get(key)
+        self._owners[key] = {each.uid for each in result.object.metadata.owner_references}
         old = self._fields.get(key)
         new = self._fields[key] = self._masks.comparable_fields(kind, result.encoded, self.suffixes)
         if write.created and write.by == "operator":
@@ -359,7 +362,11 @@ class RequestInterceptor:
         # Always count a write to a terminating object as a change. Removing the last finalizer deletes the
         # object, but the response may show it unchanged.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
-        return replace(write, fields=fields, changed=bool(fields) or is_last)
+        is_changed = bool(fields) or is_last
+        # Comparisons mask uids, but the uid of a deleted owner explains why the object disappears.
+        if old_owners and self._owners[key] - old_owners:
+            fields = ("metadata.ownerReferences", *fields)
+        return replace(write, fields=fields, changed=is_changed)
 
     def _flag_write_of_orphaned_object(self, write: RecordedWrite, result: Result | None) -> RecordedWrite:
         if isinstance(result, StatusResult) and write.is_deletion and result.status.details:

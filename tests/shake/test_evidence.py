@@ -47,6 +47,24 @@ def test_a_run_without_faults_that_goes_on_and_on_is_stopped_after_the_budget() 
     assert "0 of 2 runs without faults are done" in format_report(result)
 
 
+@pytest.mark.long
+def test_a_write_that_changes_only_the_uid_of_an_owner_is_shown() -> None:
+    async def operator(client: Client) -> None:
+        await put(client, "child")
+        for digit in "12":
+            owner = {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "name": "a",
+                "uid": f"{digit * 8}-0000-4000-8000-{digit * 12}",
+            }
+            await client.patch("configmap", "child", {"metadata": {"ownerReferences": [owner]}}, type="merge")
+        await careless(client)
+
+    (finding,) = shaken(operator, only="kill:create ConfigMap default/first").findings
+    assert "operator patch ConfigMap default/child (metadata.ownerReferences)" in finding.writes
+
+
 def test_the_text_shows_the_last_stale_restart_and_the_data_has_every_write() -> None:
     writes = tuple(
         RecordedWrite(

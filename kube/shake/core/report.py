@@ -162,7 +162,11 @@ def format_writes(run: RecordedRun) -> list[str]:
     """Formats the operator's and the test's writes, with a marker line for each injection of the fault."""
 
     def format_operator_writes(writes: Sequence[RecordedWrite]) -> list[str]:
-        shown = (each for each in writes if each.by != "cluster" and (each.changed or not each.is_ok))
+        shown = (
+            each
+            for each in writes
+            if each.by != "cluster" and (each.changed or each.fields or not each.is_ok)
+        )
         # Collapse retries that fail in the same way into one line.
         return [
             *{each if not each.changed else at: _format_write(each) for at, each in enumerate(shown)}.values()
