@@ -54,15 +54,21 @@ DAEMON = (
 
 
 @contextmanager
-def running(folder: Path, *arguments: str, prefix: Sequence[str] = ()) -> Iterator[subprocess.Popen[str]]:
+def running(
+    folder: Path, *arguments: str, prefix: Sequence[str] = (), progress: int = 10**6
+) -> Iterator[subprocess.Popen[str]]:
     """Afterwards no temporary file may be left, and none of the processes that the file ``pids`` names."""
     for name in ("my tmp", ".kube"):
         (folder / name).mkdir(exist_ok=True)
     (folder / ".kube/config").write_text("the user's own")
     (folder / "careless.py").write_text(CARELESS)
     own = {"HOME": str(folder), "TMPDIR": str(folder / "my tmp"), "KUBECONFIG": str(folder / ".kube/config")}
+    # Without this, the lines of progress would depend on the speed of the machine.
+    program = (
+        f"import kube.cli.main as m, kube.cli.shake.process as p; p._PROGRESS_SECONDS = {progress}; m.main()"
+    )
     with subprocess.Popen(
-        [*prefix, sys.executable, "-m", "kube.cli.main", "shake", *QUICK, *arguments],
+        [*prefix, sys.executable, "-c", program, "shake", *QUICK, *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -178,6 +184,17 @@ def test_ctrl_c_ends_a_test_that_hangs(tmp_path: Path) -> None:
         process.send_signal(signal.SIGINT)
         output, errors = process.communicate()
         assert (process.returncode, output.splitlines()[0], errors) == (130, "Interrupted.", "")
+
+
+@pytest.mark.long
+def test_a_log_gets_progress_while_the_first_run_is_still_going(tmp_path: Path) -> None:
+    (tmp_path / "pids").touch()
+    with running(tmp_path, "--test", "sleep 600", "--", *OPERATOR, progress=1) as process:
+        assert process.stderr is not None
+        said = process.stderr.readline()
+        process.send_signal(signal.SIGINT)
+        process.communicate()
+    assert said.startswith("After 1 s, 0 of ")
 
 
 @pytest.mark.long
