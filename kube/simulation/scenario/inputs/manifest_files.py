@@ -1,6 +1,7 @@
 """Reads a scenario's manifests, including custom resources whose CRD is in any of them."""
 
 import re
+import warnings
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -70,9 +71,11 @@ def _iter_manifest_items(
     for inner, source in written:
         is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
         try:
-            found = list(
-                sources.read_objects({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source)
-            )
+            with warnings.catch_warnings():  # an empty file is an error here, which is raised below
+                warnings.filterwarnings("ignore", ".* contains no objects")
+                found = list(
+                    sources.read_objects({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source)
+                )
         except OSError as error:
             raise mistake(inner, f"cannot read {source}: {error.strerror}") from None
         except ApiError as error:
