@@ -49,7 +49,7 @@ def test_more_replicas_than_the_room_allows_are_an_error_with_a_status_of_its_ow
         def run(self, *arguments: Any, inspect: Any) -> Trial:
             return super().run(
                 *arguments,
-                inspect=lambda cluster, trial: inspect(cluster, replace(trial, nodes=trial.nodes[:1])),
+                inspect=lambda cluster, trial: inspect(cluster, replace(trial, nodes=trial.nodes[1:])),
             )
 
     asking = simulator(tmp_path, [node("a1", "a"), node("b1", "b"), *deployment("web", ["a1"])], HidesRoom)
