@@ -93,6 +93,7 @@ nav:
     - docs/reference/api/scheduler.md
     - docs/reference/api/simulation.md
     - docs/reference/api/types.md
+  - Scenario files: docs/reference/scenario-files.md
   - Status: docs/reference/status.md
   - Compatibility: docs/reference/compatibility.md
   - Kubernetes versions: docs/reference/versions.md
