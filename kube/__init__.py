@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from kube.apiserver.authentication.options import AuthenticationOptions
     from kube.apiserver.authorization.options import AuthorizationOptions
     from kube.base.errors import ListenError
+    from kube.bench import BenchmarkError, run_benchmark
     from kube.client.cache.informer import Informer
     from kube.client.classes.model import (
         CustomResource,
@@ -67,6 +68,7 @@ else:
         "AuditOptions": "kube.apiserver.audit.options",
         "AuthenticationOptions": "kube.apiserver.authentication.options",
         "AuthorizationOptions": "kube.apiserver.authorization.options",
+        "BenchmarkError": "kube.bench",
         "ClassMismatchError": "kube.client.errors",
         "Client": "kube.sdk.client",
         "Cluster": "kube.cluster.cluster",
@@ -110,6 +112,7 @@ else:
         "open_store": "kube.actors.embedded_store",
         "parse_duration": "kube.sdk.units",
         "parse_quantity": "kube.sdk.units",
+        "run_benchmark": "kube.bench",
         "simulate": "kube.simulation.scenario.run",
         "to_dict": "kube.sdk.convert",
         "to_yaml": "kube.sdk.convert",
@@ -123,6 +126,7 @@ __all__ = [
     "AuditOptions",
     "AuthenticationOptions",
     "AuthorizationOptions",
+    "BenchmarkError",
     "ClassMismatchError",
     "Client",
     "Cluster",
@@ -167,6 +171,7 @@ __all__ = [
     "open_store",
     "parse_duration",
     "parse_quantity",
+    "run_benchmark",
     "simulate",
     "to_dict",
     "to_yaml",

@@ -49,7 +49,7 @@ from kube.shake.core.progress import (
     seconds_until_retry,
 )
 from kube.shake.core.records import ObjectRef, RecordedRun, RunFailure
-from kube.shake.core.report import format_section
+from kube.shake.core.report import LOG_LINES, format_section
 from kube.shake.pod import OperatorPod
 from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
 from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
@@ -57,7 +57,6 @@ from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_ver
 from kube.store.kv import KeyValue, prefix_end
 from kube.why.secrets import collect_strings_to_redact, redact
 
-LOG_LINES: Final = 8
 _VIRTUAL_START: Final = 1_893_456_000
 """2030-01-01T00:00:00Z. Every run starts then, so that an object that is named after a time has one name."""
 _VIRTUAL_SETUP_START: Final = _VIRTUAL_START - 600
@@ -522,6 +521,8 @@ class FaultInjectionTrial:
             accepts_stale_lists=tap.accepts_stale_lists,
             streams_lists=tap.streams_lists and not callable(self._settings.operator),
             fault_at=self._injection.began_at,
+            stale_restarts=tuple(self._injection.stale_restarts),
+            is_lease_denied=tap.is_lease_denied,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
             reconcile_errors={ref: self._redact_secrets(error) for ref, error in errors.items()},

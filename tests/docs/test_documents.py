@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.workload.plan import Plan
 from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
@@ -63,7 +64,11 @@ YAML = [block for document in DOCUMENTS for block in blocks(document) if block.l
 def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
     data = block.text.encode()
     list(parse_manifest_documents(data))
-    if "\nduration:" in f"\n{block.text}":
+    if block.document.name == "benchmarking.md":
+        shutil.copy(REPOSITORY / "examples/benchmark/app.yaml", tmp_path)
+        (tmp_path / "w.yaml").write_bytes(data)
+        Plan(tmp_path / "w.yaml")
+    elif "\nduration:" in f"\n{block.text}":
         read(data, block.name)
     elif _is_simulation(block.text):
         (tmp_path / "s.yaml").write_bytes(data)
@@ -116,7 +121,7 @@ def test_files_that_pages_name(tmp_path: Path) -> None:
 
 def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
     """Each command of a console block, with the lines that it should print."""
-    lines = block.text.splitlines()
+    lines = block.text.replace("\\\n", "").splitlines()
     starts = [number for number, line in enumerate(lines) if line.startswith("$ ")]
     for start_, end in zip(starts, [*starts[1:], len(lines)], strict=True):
         yield lines[start_][2:].split("  #")[0].rstrip(), lines[start_ + 1 : end]
