@@ -17,7 +17,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint, report_backlog
 from kube.base.concurrency.cost import items_per_time_slice
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
@@ -40,9 +40,8 @@ MAX_QUEUED: Final = 30_000
 """The maximum number of queued events. It is enough for 10,000 pods that start simultaneously on nodes that
 share a broadcaster.
 """
-CONCURRENT_WRITES: Final = 16
-WRITES_BEFORE_CONCURRENCY: Final = 64
-"""After this many writes with no new event, the backlog is written concurrently."""
+CONCURRENT_WRITES: Final = 128
+"""Enough for the events of all pods that start while one write is committed."""
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
 on unreachable nodes.
@@ -116,18 +115,12 @@ class EventBroadcaster:
         towards the concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writer tasks waiting at a ``checkpoint``. Stall detection ignores them."""
+        """The number of writer tasks that have not started yet, or wait at a ``checkpoint``."""
         self._is_detecting_stalls = False
-        self._writes_since_last_event = 0
-        """The number of Event writes to the API server that have started since a component last recorded a
-        new event.
-        """
         self._held_by_host: dict[str, deque[_PendingWrite]] = {}
         """The event writes that wait until their node can reach the API server again, by node name. Nodes
         without a client of their own share the key "".
         """
-        self._is_writer_starting = False
-        """Whether a writer task has been created but has not begun to run."""
         self._idle = asyncio.Event()
         self._idle.set()
         self._log = get_logger(__name__)
@@ -166,18 +159,14 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # A new event postpones concurrent writing, unless the queue is already half full.
-        if waiting < self._max_queued // 2:
-            self._writes_since_last_event = 0
-        self._start_writer_if_needed()
+        self._start_writers()
 
-    def _start_writer_if_needed(self) -> None:
-        # Normally use a single writer, so that events don't slow down pod starts.
-        is_alone = self._writes_since_last_event < WRITES_BEFORE_CONCURRENCY and not self._stalled_writers
-        most = 1 if is_alone else self._stalled_writers + CONCURRENT_WRITES
-        if not self._is_writer_starting and self._writers < most:
-            self._is_writer_starting = True
+    def _start_writers(self) -> None:
+        """Starts a writer task for each waiting event, up to the limit."""
+        waiting = len(self._queue) + len(self._ready_writes)
+        while self._paused_writers < waiting and self._writers < self._stalled_writers + CONCURRENT_WRITES:
             self._writers += 1
+            self._paused_writers += 1
             self._idle.clear()
             self._tasks.start(self._run_writer(), name="write")
             if self._clients and not self._is_detecting_stalls:
@@ -185,7 +174,7 @@ class EventBroadcaster:
                 self._tasks.start(self._detect_stalled_writers(), name="watch writers")
 
     async def _detect_stalled_writers(self) -> None:
-        """Starts another writer task whenever the running ones make no progress. Returns when no writer is
+        """Starts more writer tasks whenever the running ones make no progress. Returns when no writer is
         left.
         """
         while self._writers:
@@ -193,7 +182,7 @@ class EventBroadcaster:
             await self.clock.sleep(STALL_TIMEOUT)
             if written == self.written and self._writers > self._paused_writers:
                 self._stalled_writers = self._writers
-                self._start_writer_if_needed()
+                self._start_writers()
         self._stalled_writers = 0
         self._is_detecting_stalls = False
 
@@ -211,31 +200,26 @@ class EventBroadcaster:
         self._idle.set()
 
     async def _run_writer(self) -> None:
-        """Writes events until the queue is empty. Starts another writer while there is a backlog."""
+        """Writes events until each waiting one has another writer."""
         try:
             while True:
-                if self._ready_writes or self._queue:
-                    self._paused_writers += 1
-                    # Wait in line with the work on pods, so that event writes don't overtake it.
-                    await checkpoint(queue="pods")
-                    self._paused_writers -= 1
-                self._is_writer_starting = False
+                await checkpoint(queue="events")
+                self._paused_writers -= 1
                 if not self._ready_writes:
                     self._correlate_queued_events()
                 if self._ready_writes:
                     write = self._ready_writes.popleft()
-                    self._writes_since_last_event += 1
-                    if self._ready_writes:
-                        self._start_writer_if_needed()
                     if self._held_by_host and self._client_key_for_event_host(write) in self._held_by_host:
                         self._defer_event_until_reconnect(write, tries=0)
-                        continue
-                    try:
-                        await self._write_latest_event(write)
-                    except ConnectionFailedError:
-                        self._defer_event_until_reconnect(write, tries=1)
-                elif not self._queue:
+                    else:
+                        try:
+                            await self._write_latest_event(write)
+                        except ConnectionFailedError:
+                            self._defer_event_until_reconnect(write, tries=1)
+                if len(self._queue) + len(self._ready_writes) <= self._paused_writers:
                     return
+                report_backlog("events")
+                self._paused_writers += 1
         finally:
             self._writers -= 1
             if not self._writers and not self._held_by_host:
@@ -300,7 +284,9 @@ class EventBroadcaster:
                 break
         del self._held_by_host[host]
         self._ready_writes.extendleft(reversed(waiting))
-        self._start_writer_if_needed()
+        self._start_writers()
+        if not self._writers and not self._held_by_host:
+            self._idle.set()
 
     async def _write_latest_event(self, write: _PendingWrite) -> None:
         """Writes an event, repeating the write if the event changed in the meantime. Raises ConnectionFailedError."""

@@ -7,7 +7,7 @@ objects or pass in invalid ones, so its client uses this transport.
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -15,12 +15,11 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
+from kube.base.concurrency.checkpoints import admit_request
 from kube.client.errors import ClientClosedError
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
 
 T = TypeVar("T")
-
-_CALLS_PER_YIELD: Final = 32
 
 
 def deep_copy(obj: T) -> T:
@@ -54,24 +53,22 @@ class CopyingTransport:
     def __init__(self, inner: Transport) -> None:
         self._inner = inner
         self._is_closed = False
-        self._calls = 0
 
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
-        self._calls += 1
-        # Yield to other tasks every few calls. Yield only after sending the request, so that requests keep
-        # their order.
-        must_yield = not self._calls % _CALLS_PER_YIELD
         try:
-            response = await self._inner.call(_copy_request(request))
+            request = _copy_request(
+                request
+            )  # before waiting, because the caller may change the object meanwhile
+        finally:
+            is_write = request.verb not in ("get", "list")
+            await admit_request(self, request.resource.plural, request.subresource, is_write=is_write)
+        try:
+            response = await self._inner.call(request)
         except ApiError as error:
-            if must_yield:
-                await asyncio.sleep(0)
             if self._is_closed and error.code == 503:
                 raise ClientClosedError from error
             raise
-        if must_yield:
-            await asyncio.sleep(0)
         if isinstance(response, ObjectList):
             return ObjectList(
                 tuple(map(deep_copy, response.items)),

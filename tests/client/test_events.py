@@ -16,7 +16,6 @@ from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
 from kube.client.event_broadcaster import (
     CONCURRENT_WRITES,
-    WRITES_BEFORE_CONCURRENCY,
     EventBroadcaster,
     EventsDisabledError,
 )
@@ -260,7 +259,7 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
     silent = MemoryApi()
     silent.hold()
     client = Client(silent.transport(), resources=silent.resources)
-    for number in range(20):
+    for number in range(CONCURRENT_WRITES + 20):
         world.broadcaster.recorder("kubelet", f"cut{number}", client).event(pod(), "Normal", "R", "silent")
     world.recorder.event(pod("b"), "Normal", "R", "connected")
     for _ in range(10):
@@ -270,40 +269,25 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
     assert world.events() == [("connected", 1)]
 
 
-async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
+async def test_events_do_not_wait_for_pods_that_have_yet_to_start(world):
     pods = [asyncio.create_task(checkpoint(SLICE, "pods")) for _ in range(1000)]  # one in each iteration
-    client = Client(world.api.transport(), resources=world.api.resources)
-    broadcaster = EventBroadcaster(client, world.clock, SeededRandom(1))
-    for number in range(5):
-        broadcaster.recorder("kubelet", "n1", client).event(pod(f"p{number}"), "Normal", "R", "m")
-    for _ in range(3):
-        await settle()
-        world.clock.advance(1)
-    await settle()
-    gate = world.api.hold()
+    world.recorder.event(pod(), "Normal", "R", "m")
+    await world.broadcaster.flush()
+    assert sum(each.done() for each in pods) < 10
     await asyncio.gather(*pods)
-    await settle()
-    assert len(world.api.requests) == 1
-    gate.set()
-    await broadcaster.flush()
-    await broadcaster.aclose()
 
 
-async def test_events_are_written_one_at_a_time_until_no_more_are_recorded(world):
+async def test_events_are_written_concurrently_up_to_a_limit(world):
     gate = world.api.hold()
-    for number in range(100):
+    for number in range(2 * CONCURRENT_WRITES):
         world.recorder.event(pod(f"p{number}"), "Normal", "R", "m")
+    while len(world.api.requests) < CONCURRENT_WRITES:
+        await settle()
     await settle()
-    assert len(world.api.requests) == 1
-    gate.set()
-    for _ in range(WRITES_BEFORE_CONCURRENCY):
-        await asyncio.sleep(0)
-    gate = world.api.hold()
-    await settle()
-    assert len(world.api.requests) - world.broadcaster.written == CONCURRENT_WRITES
+    assert len(world.api.requests) == CONCURRENT_WRITES
     gate.set()
     await world.broadcaster.flush()
-    assert len(world.events()) == 100
+    assert len(world.events()) == 2 * CONCURRENT_WRITES
 
 
 async def test_an_event_that_expired_meanwhile_is_made_anew(world):

@@ -58,6 +58,7 @@ from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import admit_request
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
@@ -193,6 +194,7 @@ class FilterChain:
             None if auditor is None else partial(_begin_audit_record, auditor),
             self._apply_impersonation,
             *test_bench,
+            self._apply_backpressure,
             limit,
             trace,
             self._authorize,
@@ -316,6 +318,25 @@ class FilterChain:
                 exchange = replace(exchange, user=found.user)
                 if request.audit is not None:
                     request.audit.record_impersonation(found.user, found.constraint)
+        return await inner(exchange)
+
+    async def _apply_backpressure(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+        """Delays a write while the cluster has a backlog, but never so long that it would time out.
+
+        This precedes flow control, so that waiting writes occupy no seats.
+        """
+        info = exchange.info
+        if info.verb not in _READ_VERBS and info.is_resource_request:
+            arrived = self._clock.monotonic()
+            deadline = exchange.observation.deadline or arrived + self._timeout
+            await admit_request(
+                exchange.user.username,
+                info.resource,
+                info.subresource,
+                is_write=True,
+                max_wait=(deadline - arrived) / 4,
+            )
+            exchange.observation.waited += self._clock.monotonic() - arrived
         return await inner(exchange)
 
     async def _apply_flow_control(self, inner: Inner, exchange: RequestState) -> HandlerResponse:

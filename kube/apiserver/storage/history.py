@@ -11,7 +11,7 @@ from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import CacheEvent, WatchCache
 from kube.apiserver.storage.watchers import Watcher
-from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints
+from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints, report_backlog
 from kube.base.concurrency.tasks import TaskOwner
 from kube.store.errors import CompactedError, StoreError
 from kube.store.kv import EventType
@@ -52,6 +52,7 @@ class HistoryReader:
         """Catches up in the background. An error ends the watch."""
 
         async def run() -> None:
+            await checkpoint(queue="watches")
             try:
                 await self.catch_up(watcher)
             except ApiError as error:
@@ -80,6 +81,8 @@ class HistoryReader:
         async for batch in iter_batches_with_checkpoints(changes, cost=4):
             events += self.share(watcher, watcher.select_past_events(batch))
         watcher.position = through
+        if through < self._cache.revision:
+            report_backlog("watches")
         if events:
             watcher.deliver(events)
 

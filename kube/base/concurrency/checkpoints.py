@@ -1,15 +1,19 @@
-"""Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
+"""The policy by which all work shares the event loop: finish what has begun before accepting more.
 
-All tasks that do the same kind of work share one time slice per event loop iteration. This keeps iterations
-short even with thousands of tasks. When the slice is used up, the remaining tasks wait for later iterations,
-in FIFO order.
+A busy task awaits `checkpoint` before each unit of work, and a client's request awaits `admit_request`. All
+tasks that do the same kind of work share one time slice per event loop iteration. When it is used up, the rest
+wait for later iterations, and their queue has a backlog. The queues that produce its work are then throttled.
+
+A task holds nothing after it has passed a checkpoint, so requests that depend on each other can't deadlock.
 """
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
+from contextlib import suppress
 from contextvars import Context, ContextVar
-from itertools import islice
+from itertools import chain, islice, zip_longest
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
 
@@ -17,10 +21,29 @@ from kube.base.concurrency.cost import SLICE, items_per_time_slice
 
 T = TypeVar("T")
 
-Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
-"""The kinds of work. Each has its own queue, so that starting thousands of pods does not delay API requests
-or informers.
+Queue = Literal[
+    "heartbeats", "watches", "requests", "informers", "controllers", "scheduler", "pods", "events", "writes"
+]
+"""The kinds of work. "writes" are clients' writes that have not begun, and "requests" is all other work on requests."""
+
+_THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
+    "heartbeats": ("writes",),
+    "watches": ("writes",),
+    "informers": ("writes",),
+    "controllers": ("writes",),
+    "scheduler": ("writes",),
+    "pods": ("writes",),
+    "events": ("writes", "pods"),
+}
+"""The queues that are throttled while a queue has a backlog."""
+THROTTLE_ITERATIONS: Final = 3
+"""A backlog throttles for this many iterations, which covers a worker's wait for a write. A throttled queue
+starts one unit of work in as many iterations, so it never starves.
 """
+_LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE}
+"""Writing the Events of a pod takes longer than starting it."""
+_HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
+_REQUEST_COST_MICROSECONDS: Final = 125
 
 DEFAULT_COST_MICROSECONDS: Final = 32
 """The microseconds that ``checkpoint`` assumes for the caller's next work by default. This is about the time
@@ -49,6 +72,32 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
         await scheduler.wait_for_time_slice(cost, queue)
 
 
+async def admit_request(
+    client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float | None = None
+) -> None:
+    """Waits until a request from outside the cluster may begin, or for ``max_wait`` seconds.
+
+    Waiting requests are admitted round-robin by client and resource, so a flood delays mostly itself.
+    """
+    queue: Queue = "writes" if is_write else "requests"
+    if (resource, subresource) in _HEARTBEAT_RESOURCES:
+        queue = "heartbeats"
+    scheduler = get_checkpoint_scheduler()
+    if not scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue):
+        with suppress(TimeoutError):
+            async with asyncio.timeout(max_wait):
+                flow = client, resource, subresource
+                await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow)
+
+
+def report_backlog(queue: Queue) -> None:
+    """Reports work that waits elsewhere than at a checkpoint, such as in a controller's work queue.
+
+    Call this whenever such work makes progress. Work that is stuck then throttles nothing.
+    """
+    get_checkpoint_scheduler().report_backlog(queue)
+
+
 async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
     """Yields ``items`` in batches, and lets other tasks run between batches. Use it when calling
     ``checkpoint`` for each item would be too slow.
@@ -65,14 +114,20 @@ async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> Asyn
 class _EventLoopTimeSlice:
     """The share of an event loop iteration that one kind of work may use, and the tasks that wait for that share."""
 
-    __slots__ = ("end", "entered", "holder", "spent", "waiting")
+    __slots__ = ("end", "entered", "holder", "length", "pause", "spent", "throttled", "waiting")
 
-    def __init__(self) -> None:
+    def __init__(self, length: int) -> None:
+        self.length = length
         self.entered = 0
         """How many times tasks have been allowed to continue past a checkpoint in this event loop iteration."""
         self.spent = 0
         self.end = 0.0
-        self.waiting: dict[object, asyncio.Future[None]] = {}
+        self.throttled = 0
+        """The number of iterations for which this queue remains throttled."""
+        self.pause = 0
+        """The number of iterations until the next unit of work may start, if this queue is throttled."""
+        self.waiting: OrderedDict[Hashable, OrderedDict[object, asyncio.Future[None]]] = OrderedDict()
+        """The waiting tasks of each flow, in order of arrival. The flow that was served last is at the end."""
         self.holder: asyncio.Task[object] | None = None
         """The task woken last, which may skip the queue until this time slice ends. None if the queue is
         long.
@@ -80,11 +135,22 @@ class _EventLoopTimeSlice:
 
     def renew(self) -> None:
         """Starts a new time slice and wakes waiting tasks."""
-        # Wake more tasks than will probably fit into the slice. The extra ones keep their place in the queue.
-        for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
+        self.throttled = max(0, self.throttled - 1)
+        self.pause = max(0, self.pause - 1)
+        if not self.throttled:
+            # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
+            self._wake(self.entered + self.entered // 2 + _SHORT_QUEUE_LENGTH)
+        elif not self.pause:
+            self._wake(1)
+        self.entered = 0
+        self.spent = 0
+        self.holder = None
+
+    def _wake(self, count: int) -> None:
+        rounds = zip_longest(*(flow.values() for flow in islice(self.waiting.values(), count)))
+        for woken in islice(filter(None, chain.from_iterable(rounds)), count):
             if not woken.done():
                 woken.set_result(None)
-        self.entered, self.spent, self.holder = 0, 0, None
 
 
 class CheckpointScheduler:
@@ -105,47 +171,71 @@ class CheckpointScheduler:
         """Returns whether the caller may continue in the current time slice. If not, it must yield to the
         event loop before trying again.
         """
-        found = self._slices.get(queue)
-        if found is None:
-            if not self._slices:
-                self._loop.call_soon(self._renew_time_slices, context=self._context)
-            found = self._slices[queue] = _EventLoopTimeSlice()
-        elif found.waiting and (found.holder is None or found.holder is not asyncio.current_task(self._loop)):
+        found = self._slices.get(queue) or self._add_time_slice(queue)
+        if found.waiting and (found.holder is None or found.holder is not asyncio.current_task(self._loop)):
             return False
-        return self._try_charge_time_slice(found, cost)
+        if self._try_charge_time_slice(found, cost):
+            return True
+        self.report_backlog(queue)
+        return False
 
-    async def wait_for_time_slice(self, cost: int, queue: Queue) -> None:
+    def report_backlog(self, queue: Queue) -> None:
+        """Throttles the queues that produce the work of ``queue``."""
+        for producer in _THROTTLED_BY_BACKLOG.get(queue, ()):
+            found = self._slices.get(producer) or self._add_time_slice(producer)
+            found.throttled = THROTTLE_ITERATIONS
+
+    async def wait_for_time_slice(self, cost: int, queue: Queue, flow: Hashable = None) -> None:
         """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
         Call this after `may_continue_without_yielding` has returned False.
         """
-        found, place = self._slices[queue], object()
+        found = self._slices[queue]
+        waiting = found.waiting.setdefault(flow, OrderedDict())
+        place = object()
         try:
             while True:
-                woken = found.waiting[place] = self._loop.create_future()
+                woken = waiting[place] = self._loop.create_future()
                 await woken
                 if self._try_charge_time_slice(found, cost):
-                    found.holder = (
-                        None if len(found.waiting) > _SHORT_QUEUE_LENGTH else asyncio.current_task(self._loop)
-                    )
+                    is_long = len(waiting) > _SHORT_QUEUE_LENGTH
+                    found.holder = None if is_long else asyncio.current_task(self._loop)
+                    found.waiting.move_to_end(flow)
                     return
         finally:
-            del found.waiting[place]
+            del waiting[place]
+            if not waiting:
+                del found.waiting[flow]
+
+    def _add_time_slice(self, queue: Queue) -> _EventLoopTimeSlice:
+        if not self._slices:
+            self._loop.call_soon(self._renew_time_slices, context=self._context)
+        found = self._slices[queue] = _EventLoopTimeSlice(_LONGER_SLICES.get(queue, SLICE))
+        return found
 
     def _try_charge_time_slice(self, found: _EventLoopTimeSlice, cost: int) -> bool:
+        if found.throttled and found.pause:
+            return False
         if not found.entered:
-            found.end = self.stopwatch() + SLICE / 1e6
-        elif found.spent + cost > SLICE or self.stopwatch() >= found.end:
+            found.end = self.stopwatch() + found.length / 1e6
+            found.pause = THROTTLE_ITERATIONS
+        elif found.spent + cost > found.length or self.stopwatch() >= found.end:
             return False
         found.entered += 1
         found.spent += cost
         return True
 
     def _renew_time_slices(self) -> None:
-        self._slices = {queue: found for queue, found in self._slices.items() if found.waiting}
+        self._slices = {
+            queue: found for queue, found in self._slices.items() if found.waiting or found.throttled
+        }
+        if not self._slices:
+            return
+        for queue, found in tuple(self._slices.items()):
+            if found.waiting:
+                self.report_backlog(queue)
         for found in self._slices.values():
             found.renew()
-        if self._slices:
-            self._loop.call_soon(self._renew_time_slices, context=self._context)
+        self._loop.call_soon(self._renew_time_slices, context=self._context)
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, CheckpointScheduler]] = WeakValueDictionary()

@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS, QUEUE, checkpoint
+from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS, checkpoint
 from kube.base.concurrency.cost import (
     COST_UNITS_PER_MICROSECOND,
     IS_LENGTHY,
@@ -30,7 +30,7 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
-"""The cost up to which a computation counts as cheap."""
+"""The cost up to which a computation counts as part of its caller's unit of work, and does not yield."""
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would
 compete with the loop for the GIL.
@@ -55,9 +55,7 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         finally:
             spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
-            # An API request need not yield after cheap work: API Priority and Fairness already limits the
-            # requests per event loop iteration.
-            if spent > _NEGLIGIBLE_COST or QUEUE.get() != "requests":
+            if spent > _NEGLIGIBLE_COST:
                 await checkpoint(DEFAULT_COST_MICROSECONDS + spent // COST_UNITS_PER_MICROSECOND)
             return result
     async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):

@@ -30,6 +30,9 @@ from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
+_SYNC_COST_MICROSECONDS: Final = 250
+_EVENT_WRITE_ITERATIONS: Final = 3
+"""The event loop iterations in which a recorded Event is proposed, committed and sent to watchers."""
 
 
 class PodWorkerLifecycleStage(Enum):
@@ -81,7 +84,7 @@ class PodWorker:
 
     async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await checkpoint(queue="pods")
+            await checkpoint(_SYNC_COST_MICROSECONDS, "pods")
             self._dirty = False
             self.cancel_timer()
             try:
@@ -162,6 +165,11 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
+            if self.pod.status.phase == "Pending":
+                # Clients expect the Event "Started" before the pod is Ready. It only gets a head start,
+                # because an Event that can't be written must not delay its pod.
+                for _ in range(_EVENT_WRITE_ITERATIONS):
+                    await asyncio.sleep(0)
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
