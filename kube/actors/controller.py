@@ -23,7 +23,7 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.labels import SelectorError
 from kube.base.aliases import build_renamed_getattr
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import checkpoint, report_backlog
 from kube.base.concurrency.timers import Timer
 from kube.base.logging import USER, get_logger
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
@@ -48,6 +48,9 @@ class _RequeueDelayExpired(Struct, frozen=True):
 
 LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
+
+BACKLOG_KEYS: Final = 32
+"""Clients' writes are throttled while more keys than this wait for a built-in controller."""
 
 MAX_STALE_CACHE_RETRIES: Final = 5
 """A user-defined controller's Conflict and NotFound errors are only logged after this many retries, because a
@@ -211,6 +214,9 @@ class ControllerActor(Actor[Message]):
             await checkpoint(queue="controllers")
             if (key := queue.get()) is None:
                 break
+            # A user's controller is left out, because its own writes would be throttled.
+            if self._is_built_in and len(queue) > BACKLOG_KEYS:
+                report_backlog("controllers")
             # A key without a trigger would otherwise inherit the cause of this worker's previous key.
             CURRENT.set(self._causes.pop(key, None))
             CURRENT.set(self.context.system.causes.create_cause(f"reconcile {self._name} {key}"))
