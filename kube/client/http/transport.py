@@ -6,9 +6,11 @@ import os
 import re
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
+from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
@@ -32,6 +34,7 @@ from kube.client.http.codec import (
     encode_request,
 )
 from kube.client.http.identity import AuthHeaders, Headers
+from kube.client.http.limiter import MAX_REQUESTS, MAX_SIMILAR_REQUESTS, RequestLimiter
 from kube.client.http.metrics import RestMetrics
 from kube.client.interface import Request, WatchSink
 from kube.client.kubeconfig.connection import Connection, normalize_server_url
@@ -83,6 +86,9 @@ class HTTPTransport:
 
     As in client-go, a 429 with Retry-After is retried after that delay, up to 10 times. A broken connection
     or a 5xx with Retry-After is retried only for reads, because a write may already have taken effect.
+
+    Requests beyond the limits in ``limiter`` wait, and their timeout starts when they are sent. Watches and
+    streams don't count towards the limits.
     """
 
     def __init__(
@@ -120,6 +126,8 @@ class HTTPTransport:
         """The exceptions that the HTTP libraries raise if a server is unreachable."""
         self._watches = TaskOwner("watches")
         self._is_closed = False
+        self._limiter = RequestLimiter(MAX_REQUESTS)
+        self._limiters_by_kind: WeakValueDictionary[tuple[str, ...], RequestLimiter] = WeakValueDictionary()
         self._streams: dict[_WatchStream, None] = {}
         self._log = get_logger(__name__).bind(server=connection.server)
 
@@ -131,8 +139,8 @@ class HTTPTransport:
         """Returns the response body for a GET of any path, such as ``/version``, ``/readyz`` or ``/metrics``.
         Raises ApiError.
         """
-        response = await self._send(HTTPRequest("GET", path, query, b"", ""))
-        async with response:
+        outgoing = HTTPRequest("GET", path, query, b"", "")
+        async with self._limit_concurrency("raw"), await self._send(outgoing) as response:
             data = await self._read_body(response)
             if response.status >= 400:
                 text = data.decode("utf-8", "replace").strip()
@@ -216,8 +224,19 @@ class HTTPTransport:
             await self._clock.sleep(delay)
         raise error
 
+    @asynccontextmanager
+    async def _limit_concurrency(self, *kind: str) -> AsyncGenerator[None, None]:
+        """Waits until another request of this kind may be sent. Raises ClientClosedError."""
+        was_closed = self._is_closed
+        similar = self._limiters_by_kind.setdefault(kind, RequestLimiter(MAX_SIMILAR_REQUESTS))
+        async with similar, self._limiter:
+            if self._is_closed and not was_closed:
+                raise ClientClosedError
+            yield
+
     async def _fetch(self, outgoing: HTTPRequest, request: Request) -> bytes:
-        async with await self._send(outgoing) as response:
+        kind = request.verb, request.resource.plural, request.subresource
+        async with self._limit_concurrency(*kind), await self._send(outgoing) as response:
             await self._raise_for_status(request, response)
             if request.warnings is not None:
                 request.warnings.extend(_parse_warning_headers(response.headers.getall("Warning", ())))
