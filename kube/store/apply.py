@@ -9,7 +9,7 @@ import operator
 from collections.abc import Callable, Generator
 from itertools import repeat
 from operator import attrgetter
-from typing import Any, TypeAlias
+from typing import Any, ClassVar, TypeAlias
 
 import msgspec
 
@@ -108,23 +108,11 @@ class StateMachine:
         self.alarms: tuple[Alarm, ...] = ()
         """The active alarms, sorted."""
         self.members = MemberTable()
-        self._default_appliers: dict[type, Callable[[Any], Result]] = {
-            Put: self._apply_put,
-            OptimisticPut: self._apply_optimistic_put,
-            OptimisticDelete: self._apply_optimistic_delete,
-            DeleteRange: self._apply_delete_range,
-            Txn: self._apply_txn,
-            Compact: self._apply_compaction,
-            LeaseGrantRequest: self._apply_lease_grant,
-            LeaseRevokeRequest: self._apply_lease_revoke,
-            AlarmRequest: self._apply_alarm,
-            MemberAttributes: self._apply_member_attributes,
-        }
-        self._appliers = self._default_appliers
+        self._appliers = self._APPLIERS
 
     def apply(self, request: object) -> Result | StoreError:
         try:
-            return self._appliers[type(request)](request)
+            return self._appliers[type(request)](self, request)
         except StoreError as error:
             return error
 
@@ -342,17 +330,17 @@ class StateMachine:
         """Sets the active alarms and selects the request handlers that enforce them (like etcd's applierV3Capped)."""
         self.alarms = tuple(sorted(alarms))
         raised = {alarm.type for alarm in alarms}
-        self._appliers = self._default_appliers
+        self._appliers = self._APPLIERS
         if AlarmType.CORRUPT in raised:
-            self._appliers = dict.fromkeys(self._default_appliers, self._raise_corrupt_error)
+            self._appliers = dict.fromkeys(self._APPLIERS, StateMachine._raise_corrupt_error)
             self._appliers |= {
-                AlarmRequest: self._apply_alarm,
-                MemberAttributes: self._apply_member_attributes,
+                AlarmRequest: StateMachine._apply_alarm,
+                MemberAttributes: StateMachine._apply_member_attributes,
             }
         elif AlarmType.NOSPACE in raised:
-            self._appliers = dict(self._default_appliers)
+            self._appliers = dict(self._APPLIERS)
             for growing in (Put, OptimisticPut, Txn, LeaseGrantRequest):
-                self._appliers[growing] = self._apply_under_nospace_alarm
+                self._appliers[growing] = StateMachine._apply_under_nospace_alarm
 
     def _raise_corrupt_error(self, _: object) -> Result:
         raise CorruptError(self.corruption_message)
@@ -360,7 +348,7 @@ class StateMachine:
     def _apply_under_nospace_alarm(self, request: Put | OptimisticPut | Txn | LeaseGrantRequest) -> Result:
         if estimate_added_bytes(request):
             raise NoSpaceError
-        return self._default_appliers[type(request)](request)
+        return self._APPLIERS[type(request)](self, request)
 
     @property
     def corruption_message(self) -> str:
@@ -425,3 +413,17 @@ class StateMachine:
                     machine.lessor.attach(kv.lease, kv.key)
             yield
         return machine
+
+    _APPLIERS: ClassVar[dict[type, Callable[[Any, Any], Result]]] = {
+        Put: _apply_put,
+        OptimisticPut: _apply_optimistic_put,
+        OptimisticDelete: _apply_optimistic_delete,
+        DeleteRange: _apply_delete_range,
+        Txn: _apply_txn,
+        Compact: _apply_compaction,
+        LeaseGrantRequest: _apply_lease_grant,
+        LeaseRevokeRequest: _apply_lease_revoke,
+        AlarmRequest: _apply_alarm,
+        MemberAttributes: _apply_member_attributes,
+    }
+    """The handler of each request. Bound methods would form a cycle, which keeps a replaced machine in memory."""

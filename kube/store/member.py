@@ -555,8 +555,11 @@ class Member:
             self._disk.reclaim_disk_space(self.machine.kv.size)
         self._snapshot_due = index + self.config.snapshot_entries
         self.storage.compact(index - self.config.catch_up_entries)
-        if self.storage.log_size > self.config.snapshot_bytes // 2:
-            self.storage.compact(index)
+        # If those entries are too large, keep only what followers lack, or they would need the snapshot.
+        matched = sorted(progress.match for _, progress in self.raft.peers)
+        for through in (*matched, index):
+            if self.storage.log_size > self.config.snapshot_bytes // 2:
+                self.storage.compact(min(through, index))
 
     # ---- leadership
 

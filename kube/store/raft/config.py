@@ -23,6 +23,8 @@ class Config(Struct, frozen=True, kw_only=True):
     tick, and when another follower is unreachable. The commit index is announced in the same batches, or with
     a heartbeat.
     """
+    thrifty_bytes: int = 512 << 10
+    """A batch for those followers also ends at this size, so that it still fits into one message."""
     max_entries_per_message: int = 1024
     max_size_per_message: int = 1 << 20
     max_inflight: int = 256

@@ -129,7 +129,12 @@ class Raft(RaftState):
         log.extend(entries, last, term)
         committed, thrifty, needed = log.committed, config.thrifty, self.needed
         if thrifty:
-            if committed - self.announced_commit >= thrifty:
+            self.deferred_size += size
+            if self.deferred_size >= config.thrifty_bytes:
+                self.deferred_size = 0
+                self.announced_commit = committed
+                needed = len(self.peers)
+            elif committed - self.announced_commit >= thrifty:
                 self.announced_commit = committed
             committed = self.announced_commit
         for member, progress in self.peers:

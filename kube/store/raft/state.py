@@ -60,6 +60,7 @@ class RaftState:
         "conf",
         "config",
         "counted_commit",
+        "deferred_size",
         "eager_commit",
         "early_reads",
         "election_elapsed",
@@ -143,6 +144,8 @@ class RaftState:
         """The commit index that the leader reports to followers. It is only used if ``config.thrifty`` is
         nonzero, and may lag behind the real commit index by up to that many entries.
         """
+        self.deferred_size = 0
+        """The bytes that were proposed since ``config.thrifty_bytes`` last ended a batch."""
         self.reads = ReadIndexQueue()
         self.early_reads: list[tuple[int, int]] = []
         """Reads that must wait until this leader has committed an entry in its own term, as (requesting
