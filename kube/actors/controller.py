@@ -51,6 +51,8 @@ LOG_INTERVAL_SECONDS: Final = 1.0
 
 BACKLOG_KEYS: Final = 32
 """Clients' writes are throttled while more keys than this wait for a built-in controller."""
+_RECONCILE_ITERATIONS: Final = 24
+"""The event loop iterations that a reconcile with several writes takes."""
 
 MAX_STALE_CACHE_RETRIES: Final = 5
 """A user-defined controller's Conflict and NotFound errors are only logged after this many retries, because a
@@ -216,7 +218,7 @@ class ControllerActor(Actor[Message]):
                 break
             # A user's controller is left out, because its own writes would be throttled.
             if self._is_built_in and len(queue) > BACKLOG_KEYS:
-                report_backlog("controllers")
+                report_backlog("controllers", _RECONCILE_ITERATIONS)
             # A key without a trigger would otherwise inherit the cause of this worker's previous key.
             CURRENT.set(self._causes.pop(key, None))
             CURRENT.set(self.context.system.causes.create_cause(f"reconcile {self._name} {key}"))

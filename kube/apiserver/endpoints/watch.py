@@ -43,7 +43,7 @@ _MAX_WRITE_BYTES: Final = 16 * 1024
 _MAX_COMPRESSED_BATCH_BYTES: Final = 96 * 1024
 """The size of a batch before compression. Larger batches compress better."""
 _MAX_FLUSH_BYTES: Final = 256 * 1024
-"""After a stream has written this many bytes, its next event waits for a later event loop iteration."""
+"""After a stream has written this many bytes, it continues in a later event loop iteration."""
 _MAX_SHARED_BATCHES: Final = 64
 _TIME_SLICE_SECONDS: Final = 0.001
 _TIME_SLICE_PER_EVENT: Final = 0.00002
@@ -398,7 +398,7 @@ class WatchStream:
             return
         written = 0
         try:
-            while (self._unsent or (pending and written < _MAX_FLUSH_BYTES)) and not writer.congested:
+            while (pending or self._unsent) and written < _MAX_FLUSH_BYTES and not writer.congested:
                 if self._unsent:
                     written += self._write_slice(writer)
                     continue

@@ -37,9 +37,10 @@ _THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
 }
 """The queues that are throttled while a queue has a backlog."""
 THROTTLE_ITERATIONS: Final = 3
-"""A backlog throttles for this many iterations, which covers a worker's wait for a write. A throttled queue
-starts one unit of work in as many iterations, so it never starves.
-"""
+"""The iterations for which a backlog throttles by default. A write to the store takes as many."""
+MAX_PAUSE_SECONDS: Final = 0.01
+MAX_PAUSE_ITERATIONS: Final = 32
+"""A throttled queue starts one unit of work whenever either limit is reached, so it never starves."""
 _LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE}
 """Writing the Events of a pod takes longer than starting it."""
 _HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
@@ -90,12 +91,13 @@ async def admit_request(
                 await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow)
 
 
-def report_backlog(queue: Queue) -> None:
+def report_backlog(queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
     """Reports work that waits elsewhere than at a checkpoint, such as in a controller's work queue.
 
-    Call this whenever such work makes progress. Work that is stuck then throttles nothing.
+    The report expires after ``iterations`` of the event loop. Repeat it whenever the work makes progress, so
+    that work which is stuck throttles nothing.
     """
-    get_checkpoint_scheduler().report_backlog(queue)
+    get_checkpoint_scheduler().report_backlog(queue, iterations)
 
 
 async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
@@ -114,14 +116,14 @@ async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> Asyn
 class _EventLoopTimeSlice:
     """The share of an event loop iteration that one kind of work may use, and the tasks that wait for that share."""
 
-    __slots__ = ("end", "entered", "holder", "length", "pause", "spent", "throttled", "waiting")
+    __slots__ = ("began", "entered", "holder", "length", "pause", "spent", "throttled", "waiting")
 
     def __init__(self, length: int) -> None:
         self.length = length
         self.entered = 0
         """How many times tasks have been allowed to continue past a checkpoint in this event loop iteration."""
         self.spent = 0
-        self.end = 0.0
+        self.began = 0.0
         self.throttled = 0
         """The number of iterations for which this queue remains throttled."""
         self.pause = 0
@@ -133,10 +135,12 @@ class _EventLoopTimeSlice:
         long.
         """
 
-    def renew(self) -> None:
+    def renew(self, now: float) -> None:
         """Starts a new time slice and wakes waiting tasks."""
         self.throttled = max(0, self.throttled - 1)
         self.pause = max(0, self.pause - 1)
+        if now - self.began >= MAX_PAUSE_SECONDS:
+            self.pause = 0
         if not self.throttled:
             # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
             self._wake(self.entered + self.entered // 2 + _SHORT_QUEUE_LENGTH)
@@ -179,11 +183,11 @@ class CheckpointScheduler:
         self.report_backlog(queue)
         return False
 
-    def report_backlog(self, queue: Queue) -> None:
+    def report_backlog(self, queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
         """Throttles the queues that produce the work of ``queue``."""
         for producer in _THROTTLED_BY_BACKLOG.get(queue, ()):
             found = self._slices.get(producer) or self._add_time_slice(producer)
-            found.throttled = THROTTLE_ITERATIONS
+            found.throttled = max(found.throttled, iterations)
 
     async def wait_for_time_slice(self, cost: int, queue: Queue, flow: Hashable = None) -> None:
         """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
@@ -216,9 +220,9 @@ class CheckpointScheduler:
         if found.throttled and found.pause:
             return False
         if not found.entered:
-            found.end = self.stopwatch() + found.length / 1e6
-            found.pause = THROTTLE_ITERATIONS
-        elif found.spent + cost > found.length or self.stopwatch() >= found.end:
+            found.began = self.stopwatch()
+            found.pause = MAX_PAUSE_ITERATIONS
+        elif found.spent + cost > found.length or self.stopwatch() >= found.began + found.length / 1e6:
             return False
         found.entered += 1
         found.spent += cost
@@ -234,7 +238,7 @@ class CheckpointScheduler:
             if found.waiting:
                 self.report_backlog(queue)
         for found in self._slices.values():
-            found.renew()
+            found.renew(self.stopwatch())
         self._loop.call_soon(self._renew_time_slices, context=self._context)
 
 
