@@ -229,6 +229,7 @@ class InformerFactory:
         self._informers: dict[tuple[object, ...], Informer[Any]] = {}
         """The informers by (group, version, plural), then by namespace, label selector and the user's class."""
         self._tasks: dict[tuple[object, ...], asyncio.Task[None]] = {}
+        self._keys_by_resource: dict[tuple[str, str, str], list[tuple[object, ...]]] = {}
         labels = "name", "group", "version", "resource"
         self._queued = context.metrics.gauge(
             "informer_queued_items", "Changes that are not in the cache yet.", labels
@@ -247,6 +248,7 @@ class InformerFactory:
         key = (*resource.gvr, namespace, label_selector, kind if is_user_class(kind) else None)
         informer = self._informers.get(key)
         if informer is None:
+            self._keys_by_resource.setdefault(resource.gvr, []).append(key)
             informer = self._informers[key] = self._start_informer(
                 ListWatchScope(resource, namespace, label_selector), key
             )
@@ -280,7 +282,7 @@ class InformerFactory:
         Set ``is_deleted`` if the resource's objects were deleted too. Handlers then receive a deletion for
         each object still in the cache, in case the watch has not reported it yet.
         """
-        for key in [each for each in self._informers if each[:3] == resource.gvr]:
+        for key in self._keys_by_resource.pop(resource.gvr, ()):
             informer = self._informers.pop(key)
             self._tasks.pop(key).cancel()
             self._remove_metrics(resource)
@@ -289,7 +291,7 @@ class InformerFactory:
 
     def _on_informer_done(self, resource: Resource, informer: Informer[Any]) -> None:
         """Removes a stopped informer's metrics, which would otherwise look like those of a stuck cache."""
-        if informer in self._informers.values():
+        if any(self._informers[key] is informer for key in self._keys_by_resource.get(resource.gvr, ())):
             self._remove_metrics(resource)
 
     def _remove_metrics(self, resource: Resource) -> None:

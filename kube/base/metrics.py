@@ -132,7 +132,7 @@ C = TypeVar("C", Counter, Gauge, Histogram)
 class MetricFamily(Generic[C]):
     """A metric with one time series per combination of label values."""
 
-    __slots__ = ("_bytes", "_children", "_has_warned", "_make", "help", "kind", "labels", "name")
+    __slots__ = ("_bytes", "_children", "_has_warned", "_indexes", "_make", "help", "kind", "labels", "name")
 
     def __init__(self, name: str, help_: str, labels: Labels, kind: str, make: Callable[[], C]) -> None:
         self.name = name
@@ -141,6 +141,8 @@ class MetricFamily(Generic[C]):
         self.kind = kind
         self._make: Callable[[], C] = make
         self._children: dict[Labels, C] = {}
+        self._indexes: dict[tuple[int, ...], dict[Labels, set[Labels]]] = {}
+        """The series by their values at these label positions. ``remove_matching`` adds an index at first use."""
         self._bytes = 0
         self._has_warned = False
 
@@ -162,6 +164,8 @@ class MetricFamily(Generic[C]):
         if (total := self._bytes + _series_size(values)) <= MAX_FAMILY_BYTES:
             self._children[values] = child
             self._bytes = total
+            for positions, index in self._indexes.items():
+                index.setdefault(_select_labels(values, positions), set()).add(values)
         elif not self._has_warned:
             self._has_warned = True
             get_logger(__name__).warning(
@@ -179,6 +183,21 @@ class MetricFamily(Generic[C]):
         """Removes the series with these label values, if it exists."""
         if self._children.pop(values, None) is not None:
             self._bytes -= _series_size(values)
+            for positions, index in self._indexes.items():
+                key = _select_labels(values, positions)
+                index[key].remove(values)
+                if not index[key]:
+                    del index[key]
+
+    def remove_matching(self, labels: dict[str, str]) -> None:
+        """Removes all series that have these values for some of their labels."""
+        positions = tuple(map(self.labels.index, labels))
+        if positions not in self._indexes:
+            index = self._indexes[positions] = {}
+            for values in self._children:
+                index.setdefault(_select_labels(values, positions), set()).add(values)
+        for values in tuple(self._indexes[positions].get(tuple(labels.values()), ())):
+            self.remove(*values)
 
     @property
     def has_series(self) -> bool:
@@ -186,6 +205,10 @@ class MetricFamily(Generic[C]):
 
     def children(self) -> Iterator[tuple[Labels, C]]:
         yield from self._children.items()
+
+
+def _select_labels(values: Labels, positions: tuple[int, ...]) -> Labels:
+    return tuple(values[at] for at in positions)
 
 
 def _series_size(values: Labels) -> int:
@@ -251,10 +274,7 @@ class Metrics:
         """Removes the series with these label values from all metrics."""
         for family in self._families.values():
             if labels.keys() <= set(family.labels):
-                wanted = [(family.labels.index(name), value) for name, value in labels.items()]
-                for values, _ in tuple(family.children()):
-                    if all(values[at] == value for at, value in wanted):
-                        family.remove(*values)
+                family.remove_matching(labels)
         for drop in self._forgetters.values():
             drop()
 

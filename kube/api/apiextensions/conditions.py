@@ -112,7 +112,7 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group, including this one.
+    ``group`` holds the CRDs of the API group, including this one. Those without a wanted name may be left out.
     """
     status = crd.status
     wanted, accepted = crd.spec.names, status.accepted_names

@@ -1,5 +1,6 @@
 """A cluster's resource table: the built-in resources, plus those added and removed at run time."""
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import copy
 from functools import cache
@@ -40,6 +41,8 @@ class ResourceTable:
         self._priorities = dict(priorities or {})
         self._resources: dict[tuple[str, str, str], Resource] = {}
         self._kinds: dict[tuple[str, str, str], Resource] = {}
+        self._counts = Counter[tuple[str, str]]()
+        """The number of served resources in each group version."""
         self._words: dict[str, tuple[Resource, ...]] | None = None
         self._groups: tuple[GroupInfo, ...] | None = None
         self._builtin: frozenset[tuple[str, str, str]] = frozenset()
@@ -67,7 +70,7 @@ class ResourceTable:
             path = f"{resource.group or 'api'}/{resource.version}/{resource.plural}"
             parts = tuple(each for each in resource.subresources if is_served(f"{path}/{each.name}"))
             if not is_served(path):
-                del self._resources[resource.gvr]
+                self._pop(resource.gvr)
             elif parts != resource.subresources:
                 self._resources[resource.gvr] = replace(resource, subresources=parts)
         self._invalidate_caches()
@@ -135,10 +138,7 @@ class ResourceTable:
         """Returns the API groups in discovery order, starting with the core group, whose name is empty."""
         if self._groups is None:
             versions: dict[str, set[str]] = {}
-            for group, version in (
-                *self._announced,
-                *(resource.group_version for resource in self._resources.values()),
-            ):
+            for group, version in (*self._announced, *self._counts):
                 versions.setdefault(group, set()).add(version)
             infos = [
                 GroupInfo(group, self._sorted_versions(group, found)) for group, found in versions.items()
@@ -185,11 +185,9 @@ class ResourceTable:
         gvr = (group, version, plural)
         if gvr in self._builtin:
             raise ValueError(f"{plural}.{group} {version} is built in")
-        resource = self._resources.pop(gvr)
+        resource = self._pop(gvr)
         self._kinds.pop(resource.gvk, None)
-        if (group, version) not in self._announced and not any(
-            each[:2] == gvr[:2] for each in self._resources
-        ):
+        if (group, version) not in self._announced and (group, version) not in self._counts:
             self._priorities.pop((group, version), None)
         self._invalidate_caches()
 
@@ -218,9 +216,18 @@ class ResourceTable:
         replaced = self._resources.get(resource.gvr)
         if replaced is not None:
             self._kinds.pop(replaced.gvk, None)
+        else:
+            self._counts[resource.group, resource.version] += 1
         self._resources[resource.gvr] = resource
         self._kinds[resource.gvk] = resource
         self._invalidate_caches()
+
+    def _pop(self, gvr: tuple[str, str, str]) -> Resource:
+        resource = self._resources.pop(gvr)
+        self._counts[gvr[:2]] -= 1
+        if not self._counts[gvr[:2]]:
+            del self._counts[gvr[:2]]
+        return resource
 
     def _invalidate_caches(self) -> None:
         self.revision += 1
