@@ -51,7 +51,15 @@ class _LazyDynamicAdmissionPlugin:
         self._objects = CachedObjectReader(parts.stores[GROUP, plural])
         self.configured_by = parts.stores[GROUP, plural].storage.presence
         self._module = f"kube.apiserver.admission.{module}"
+        self._is_webhook = module.startswith("webhooks.")
         self._parts = parts
+
+    async def _list_configurations(self, ctx: AdmissionContext) -> list[Any]:
+        # A plugin never applies to its own configuration. Loading it anyway after each change of it would
+        # take quadratic time.
+        if ctx.resource.group == GROUP and (self._is_webhook or "AdmissionPolicy" in ctx.resource.kind):
+            return []
+        return await self._objects.list()
 
     @cached_property
     def _dispatcher(self) -> Any:
@@ -60,13 +68,13 @@ class _LazyDynamicAdmissionPlugin:
 
 class _DynamicMutatingPlugin(_LazyDynamicAdmissionPlugin):
     async def admit(self, ctx: AdmissionContext) -> Any:
-        objects = await self._objects.list()
+        objects = await self._list_configurations(ctx)
         return await self._dispatcher.admit(ctx, objects) if objects else ctx.object
 
 
 class _DynamicValidatingPlugin(_LazyDynamicAdmissionPlugin):
     async def validate(self, ctx: AdmissionContext) -> None:
-        objects = await self._objects.list()
+        objects = await self._list_configurations(ctx)
         if objects:
             await self._dispatcher.validate(ctx, objects)
 

@@ -13,6 +13,7 @@ from kube.api.apiextensions import conditions
 from kube.api.types.apiextensions_v1 import (
     CustomResourceDefinition,
     CustomResourceDefinitionCondition,
+    CustomResourceDefinitionNames,
     CustomResourceDefinitionStatus,
 )
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
@@ -25,6 +26,7 @@ from kube.apiserver.storage.resume import restart_watch
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import report_backlog
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.client.typed import TypedClient
@@ -35,6 +37,14 @@ if TYPE_CHECKING:
 _BACKOFF: Final = Backoff(initial=0.02, cap=5.0)
 _CLEANUP_SECONDS: Final = 60.0
 """How long deleting a CRD's objects may take before the CRD's status reports a timeout."""
+
+_Name = tuple[str, str]
+"""An API group, and a name of a resource or kind in it."""
+
+
+def _list_names(group: str, names: CustomResourceDefinitionNames) -> list[_Name]:
+    every = (names.plural, names.singular, names.kind, names.list_kind, *names.short_names)
+    return [(group, name) for name in dict.fromkeys(every) if name]
 
 
 class CrdController:
@@ -61,6 +71,10 @@ class CrdController:
         self._tasks = TaskOwner("custom resources")
         self._log = get_logger(__name__)
         self._crds: dict[str, CustomResourceDefinition] = {}
+        self._holders: dict[_Name, dict[str, None]] = {}
+        """The CRDs that have been granted each name."""
+        self._applicants: dict[_Name, dict[str, None]] = {}
+        """The CRDs whose spec asks for each name."""
         self._is_started = False
         self._unchecked: set[str] = set()
         """The names of CRDs that another API server stored. Their schemas have not been checked here and
@@ -99,6 +113,7 @@ class CrdController:
 
     def _on_crd_changed(self, crd: CustomResourceDefinition) -> None:
         name = crd.metadata.name
+        old = self._crds.get(name)
         self._crds[name] = crd
         is_known = self._is_started or conditions.is_condition_true(crd, conditions.ESTABLISHED)
         if crd.spec.preserve_unknown_fields or not is_known:
@@ -107,22 +122,31 @@ class CrdController:
             self._serving().install_or_update(crd)
         except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
-        self._sync_crd_group(crd.spec.group)
+        self._sync_affected_crds(old, crd)
 
     def _on_crd_deleted(self, name: str) -> None:
         crd = self._crds.pop(name)
         self._unchecked.discard(name)
         self._serving().remove(name)
-        self._sync_crd_group(crd.spec.group)
+        self._sync_affected_crds(crd, None)
 
     # -- status
 
-    def _crds_in_group(self, group: str) -> list[CustomResourceDefinition]:
-        return [each for each in self._crds.values() if each.spec.group == group]
+    def _index_names(self, crd: CustomResourceDefinition, *, is_present: bool) -> None:
+        for index, names in ((self._holders, crd.status.accepted_names), (self._applicants, crd.spec.names)):
+            for name in _list_names(crd.spec.group, names):
+                if is_present:
+                    index.setdefault(name, {})[crd.metadata.name] = None
+                else:
+                    del index[name][crd.metadata.name]
+                    if not index[name]:
+                        del index[name]
 
     def _compute_status(self, crd: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
         now = self._clock.now()
-        status = conditions.compute_crd_status(crd, self._crds_in_group(crd.spec.group), now)
+        wanted = _list_names(crd.spec.group, crd.spec.names)
+        rivals = (self._crds[holder] for each in wanted for holder in self._holders.get(each, ()))
+        status = conditions.compute_crd_status(crd, rivals, now)
         name = crd.metadata.name
         if name in self._unchecked or conditions.is_condition_true(crd, conditions.NON_STRUCTURAL):
             status = conditions.update_non_structural_condition(crd, status, now)
@@ -130,10 +154,21 @@ class CrdController:
                 self._unchecked.discard(name)
         return status
 
-    def _sync_crd_group(self, group: str) -> None:
-        """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting for."""
-        for crd in self._crds_in_group(group):
-            name = crd.metadata.name
+    def _sync_affected_crds(
+        self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
+    ) -> None:
+        """Rechecks a changed CRD, and those that ask for a name which it has taken or released."""
+        affected: dict[str, None] = {}
+        if old is not None:
+            self._index_names(old, is_present=False)
+        if new is not None:
+            self._index_names(new, is_present=True)
+            affected[new.metadata.name] = None
+        for crd in filter(None, (old, new)):
+            for held in _list_names(crd.spec.group, crd.status.accepted_names):
+                affected |= self._applicants.get(held, {})
+        for name in affected:
+            crd = self._crds[name]
             if self._compute_status(crd) is not crd.status:
                 self._due[name] = None
             if conditions.is_being_cleaned_up(crd) and name not in self._cleaning:
@@ -149,6 +184,8 @@ class CrdController:
         while self._due:
             name = next(iter(self._due))
             del self._due[name]
+            if self._due:
+                report_backlog("controllers")
             crd = self._crds.get(name)
             if crd is None or (status := self._compute_status(crd)) is crd.status:
                 continue

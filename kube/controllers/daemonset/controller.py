@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from kube.api.types.apps_v1 import ControllerRevision, DaemonSet
 from kube.api.types.core_v1 import Node, Pod
 from kube.base.backoff import Backoff
+from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.daemonset.placement import (
@@ -27,7 +28,7 @@ from kube.controllers.daemonset.plan import (
 )
 from kube.controllers.daemonset.status import calculate_daemon_set_status
 from kube.controllers.framework import history
-from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import (
     Environment,
     Result,
@@ -74,7 +75,7 @@ class DaemonSetController:
         pods = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
         revisions = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
         return (
-            Watch(DaemonSet, own_key, OWNER_INDEXES),
+            Watch(DaemonSet, own_key, SELECTOR_INDEX),
             Watch(Pod, pods, INDEXES),
             Watch(ControllerRevision, history.make_revision_event_handler(revisions), INDEXES),
             Watch(Node, self._queue_keys_for_node_change),

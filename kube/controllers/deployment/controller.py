@@ -8,11 +8,12 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.core_v1 import Pod
+from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.deployment import sync
 from kube.controllers.deployment.arithmetic import is_rolling_update
-from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
@@ -40,7 +41,7 @@ class DeploymentController:
     def watches(self) -> Sequence[Watch[Any]]:
         observer = OwnerKeyMapper("Deployment", "apps", self._deployments, parse_owner_selector)
         return (
-            Watch(Deployment, own_key, OWNER_INDEXES),
+            Watch(Deployment, own_key, SELECTOR_INDEX),
             Watch(ReplicaSet, observer, INDEXES),
             Watch(Pod, self._queue_keys_for_pod_change, INDEXES),
         )

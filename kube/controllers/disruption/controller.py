@@ -15,6 +15,7 @@ from kube.apimachinery.errors import ApiError, is_conflict
 from kube.apimachinery.labels import SelectorError, from_label_selector, matches_if_selector_is_valid
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import time_from_unix_seconds, to_seconds
+from kube.client.cache.by_selector import SELECTOR_INDEX, find_objects_that_select
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.disruption.budget import (
@@ -61,7 +62,7 @@ class DisruptionController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PodDisruptionBudget, own_key),
+            Watch(PodDisruptionBudget, own_key, SELECTOR_INDEX),
             Watch(Pod, self._queue_keys_for_pod_change),
             *(Watch(kind) for kind in OWNERS.values()),
         )
@@ -84,7 +85,7 @@ class DisruptionController:
         metadata = pod.metadata
         return [
             budget
-            for budget in self._budgets.list(namespace=metadata.namespace)
+            for budget in find_objects_that_select(self._budgets, pod)
             if matches_if_selector_is_valid(budget.spec.selector, metadata.labels)
         ]
 

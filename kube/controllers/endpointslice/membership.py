@@ -7,11 +7,12 @@ from typing import Any, Final
 
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.types.core_v1 import Pod, Service
+from kube.client.cache.by_selector import SELECTOR_INDEX, find_objects_that_select
 from kube.client.cache.lister import Lister
+from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.interface import Watch
 
 BY_LABEL: Final = "service/label"
-BY_SELECTOR: Final = "service/selector"
 MIN_SYNC_DELAY: Final = 0.05
 """The minimum number of seconds between two syncs of a Service. Changes during this delay are handled in one sync."""
 SYNC_DELAY_PER_POD: Final = 0.0005
@@ -28,25 +29,8 @@ def _index_pod_by_labels(pod: Pod) -> Iterable[str]:
     return [f"{metadata.namespace}/{key}={value}" for key, value in metadata.labels.items()]
 
 
-def _index_service_by_selector(service: Service) -> Iterable[str]:
-    """Indexes a Service by just one label of its selector. That is enough, because a matching pod has all of
-    the labels.
-    """
-    selector = service.spec.selector
-    if not selector:
-        return ()
-    key = min(selector)
-    return (f"{service.metadata.namespace}/{key}={selector[key]}",)
-
-
 def find_service_keys_for_pod(services: Lister[Service], pod: Pod) -> list[str]:
-    labels = pod.metadata.labels
-    return [
-        f"{service.metadata.namespace}/{service.metadata.name}"
-        for value in _index_pod_by_labels(pod)
-        for service in services.by_index(BY_SELECTOR, value)
-        if service.spec.selector.items() <= labels.items()
-    ]
+    return [meta_namespace_key(service) for service in find_objects_that_select(services, pod)]
 
 
 def find_pods_for_service(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
@@ -88,7 +72,7 @@ def affected_service_keys(services: Lister[Service], old: Pod | None, new: Pod |
 
 
 def build_service_watch(keys: Callable[[Service | None, Service | None], Iterable[str]]) -> Watch[Any]:
-    return Watch(Service, keys, {BY_SELECTOR: _index_service_by_selector})
+    return Watch(Service, keys, SELECTOR_INDEX)
 
 
 def build_pod_watch(services: Lister[Service]) -> Watch[Any]:

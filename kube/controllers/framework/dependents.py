@@ -1,31 +1,16 @@
 """Finds the owner to reconcile when a dependent changes."""
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, Generic, TypeVar
+from collections.abc import Callable, Iterable
+from typing import Generic, TypeVar
 
-from kube.apimachinery.labels import Selector, SelectorError, matches_without_validation
+from kube.apimachinery.labels import Selector, SelectorError
 from kube.apimachinery.meta.accessor import controller_of
+from kube.client.cache.by_selector import find_objects_that_select
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.ownership import resolve_controller_ref
 
 T = TypeVar("T", bound=HasMetadata)
-
-_BY_SELECTOR: Final = "selector"
-
-
-def _index_by_required_label(owner: Any) -> tuple[str]:
-    """Indexes an owner by one label that its selector requires, as ``namespace/key=value``. If the selector
-    requires no label, the index key is ``namespace/``.
-    """
-    selector = owner.spec.selector
-    for key, value in getattr(selector, "match_labels", selector or {}).items():
-        return (f"{owner.metadata.namespace}/{key}={value}",)
-    return (f"{owner.metadata.namespace}/",)
-
-
-OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _index_by_required_label}
-"""The indexes that ``OwnerKeyMapper`` needs on the owners' cache to find the owners that could adopt an orphan."""
 
 
 class OwnerKeyMapper(Generic[T]):
@@ -40,7 +25,7 @@ class OwnerKeyMapper(Generic[T]):
     ) -> None:
         """``selector`` returns an owner's label selector. Pass None if the owners never adopt orphans.
 
-        With a ``selector``, ``lister`` must have the ``OWNER_INDEXES``.
+        With a ``selector``, ``lister`` must have the ``SELECTOR_INDEX``.
         """
         self._kind = kind
         self._group = group
@@ -77,16 +62,12 @@ class OwnerKeyMapper(Generic[T]):
         """Returns the keys of all owners whose selector matches the orphan, unless the orphan is being deleted."""
         if self._selector is None or obj.metadata.deletion_timestamp is not None:
             return ()
-        keys, labels, prefix = [], obj.metadata.labels, f"{obj.metadata.namespace}/"
-        values = (prefix, *[f"{prefix}{key}={value}" for key, value in labels.items()])
-        owners: list[Any] = [each for value in values for each in self._lister.by_index(_BY_SELECTOR, value)]
-        for owner in owners:
-            if not matches_without_validation(owner.spec.selector, labels):
-                continue
+        keys = []
+        for owner in find_objects_that_select(self._lister, obj):
             try:
                 selector = self._selector(owner)
             except SelectorError:
                 continue  # an invalid selector is reported when the owner is reconciled
-            if not selector.empty and selector.matches(labels):
+            if not selector.empty and selector.matches(obj.metadata.labels):
                 keys.append(meta_namespace_key(owner))
         return tuple(keys)

@@ -26,6 +26,9 @@ class WatchHandlerRetrier:
         self._numbers = count()
         self.watches = {next(self._numbers): watch for watch in controller.watches()}
         """The controller's watches by ID. IDs are never reused, because queued retries may refer to a removed watch."""
+        self._numbers_by_kind: dict[object, list[int]] = {}
+        for number, watch in self.watches.items():
+            self._numbers_by_kind.setdefault(watch.kind, []).append(number)
         self._last: dict[str, HasMetadata] = {}
 
     @property
@@ -41,11 +44,13 @@ class WatchHandlerRetrier:
             return None
         number = next(self._numbers)
         self.watches[number] = watch
+        self._numbers_by_kind.setdefault(watch.kind, []).append(number)
         return number
 
     def remove_watch(self, resource: Resource) -> None:
         """Drops the watch for a kind that is no longer served, so that the kind's schema can be freed."""
-        self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != resource.gvr}
+        for number in self._numbers_by_kind.pop(resource.gvr, ()):
+            del self.watches[number]
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:
             forget_kind(resource)
 

@@ -20,6 +20,8 @@ from kube.controllers.framework.interface import Gather, InvalidObjectError
 
 BY_CONTROLLER: Final = "controller"
 ORPHANS: Final = "orphans"
+_MAX_SCANNED_ORPHANS: Final = 32
+"""If a namespace has more orphans, they are looked up by their labels."""
 
 
 T = TypeVar("T", bound=HasMetadata)
@@ -148,7 +150,11 @@ class ControllerRefManager(Struct, frozen=True):
         """
         metadata = owner.metadata
         controlled = lister.by_index(BY_CONTROLLER, metadata.uid)
-        orphans = lister.by_index(ORPHANS, metadata.namespace)
+        if lister.count_by_index(ORPHANS, metadata.namespace) <= _MAX_SCANNED_ORPHANS:
+            orphans = lister.by_index(ORPHANS, metadata.namespace)
+        else:
+            selected = lister.list(selector, namespace=metadata.namespace)
+            orphans = tuple(each for each in selected if controller_of(each.metadata) is None)
         decided = plan_ownership(owner, selector, controlled, orphans, **options)
         if not decided.adopt and not decided.release:
             return decided.owned

@@ -13,9 +13,10 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, describe_keys_missing_from_cache
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
@@ -82,7 +83,7 @@ class JobController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Job, self._queue_keys_for_job_change, OWNER_INDEXES),
+            Watch(Job, self._queue_keys_for_job_change, SELECTOR_INDEX),
             Watch(Pod, self._queue_keys_for_pod_change, INDEXES),
         )
 

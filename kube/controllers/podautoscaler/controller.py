@@ -18,6 +18,7 @@ from kube.api.types.autoscaling_v2 import (
 )
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, is_conflict
+from kube.apimachinery.label_index import SelectorIndex
 from kube.apimachinery.labels import Selector, SelectorError, parse_label_selector
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
 from kube.apimachinery.time import time_from_unix_seconds
@@ -122,6 +123,7 @@ class HorizontalPodAutoscalerController:
         self._pods = environment.listers.lister(Pod)
         self._histories: dict[str, ScalingHistory] = {}
         self._selectors: dict[str, Selector] = {}
+        self._selector_index = SelectorIndex[str]()
         self._meter = ControllerMetrics(environment.metrics, "horizontal_pod_autoscaler_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -137,6 +139,7 @@ class HorizontalPodAutoscalerController:
         if autoscaler is None:
             self._histories.pop(key, None)
             self._selectors.pop(key, None)
+            self._selector_index.discard(key)
             return Result()
         look = _AutoscalerStatusBuilder(autoscaler, self._environment.now(), self._environment.monotonic())
         try:
@@ -335,13 +338,15 @@ class HorizontalPodAutoscalerController:
             self._report_selector_error(look, "InvalidSelector", message)
             return None
         pods = self._pods.list(selector, namespace=namespace)
-        rivals = [
+        self._selector_index.put(key, selector)
+        rivals = {
             other
-            for other, theirs in self._selectors.items()
-            if other.startswith(f"{namespace}/") and any(theirs.matches(pod.metadata.labels) for pod in pods)
-        ]
+            for pod in pods
+            for other in self._selector_index.find_candidates(pod.metadata.labels)
+            if other.startswith(f"{namespace}/") and self._selectors[other].matches(pod.metadata.labels)
+        }
         if len(rivals) > 1:
-            message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
+            message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(sorted(rivals))}]"
             self._report_selector_error(look, "AmbiguousSelector", message)
             return None
         return pods

@@ -8,9 +8,10 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import active_pods, is_pod_active, is_pod_terminating
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
+from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.cache.lister import Lister
 from kube.controllers.framework import pod_ranking
-from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import (
     Environment,
     Result,
@@ -57,7 +58,7 @@ class ReplicaSetController:
         kind = self._kind
         observer = OwnerKeyMapper(kind.kind, kind.group, self._owners, kind.selector)
         return (
-            Watch(kind.type, own_key, {**INDEXES, **OWNER_INDEXES}),
+            Watch(kind.type, own_key, {**INDEXES, **SELECTOR_INDEX}),
             Watch(Pod, observer, INDEXES),
         )
 

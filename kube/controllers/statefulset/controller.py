@@ -11,10 +11,11 @@ from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, PodTemplateSpec
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
 from kube.apimachinery.meta.accessor import has_condition
+from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_event_handler
 from kube.controllers.framework.interface import (
     Environment,
@@ -93,7 +94,7 @@ class StatefulSetController:
     def watches(self) -> Sequence[Watch[Any]]:
         observe = partial(OwnerKeyMapper, "StatefulSet", "apps", self._sets, parse_owner_selector)
         return (
-            Watch(StatefulSet, own_key, OWNER_INDEXES),
+            Watch(StatefulSet, own_key, SELECTOR_INDEX),
             Watch(Pod, partial(self._owner_keys_for_pod_change, observe()), INDEXES),
             Watch(ControllerRevision, make_revision_event_handler(observe()), INDEXES),
             Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change),
@@ -122,10 +123,14 @@ class StatefulSetController:
         """Enqueues the StatefulSets that may have to recreate a deleted PVC."""
         if old is None or new is not None:
             return ()
-        name, namespace = old.metadata.name, old.metadata.namespace
+        name = old.metadata.name
+        sets = self._sets.objects_in_namespace(old.metadata.namespace)
+        # The name is TEMPLATE-SET-ORDINAL, and the first two parts may contain dashes.
+        words = name.split("-")
+        candidates = ("-".join(words[start:-1]) for start in range(1, len(words) - 1))
         return [
             meta_namespace_key(each)
-            for each in self._sets.list(namespace=namespace)
+            for each in filter(None, map(sets.get, candidates))
             for template in each.spec.volume_claim_templates
             if name.startswith(f"{template.metadata.name}-{each.metadata.name}-")
         ]

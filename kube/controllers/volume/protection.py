@@ -31,6 +31,7 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stoppe
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 CLASS_FINALIZER: Final = "kubernetes.io/vac-protection"
+_TERMINATING: Final = "terminating"
 _IN_USE_CONDITION: Final = PersistentVolumeClaimCondition(
     type="Unused", status="False", reason="PodUsingPVC", message="A pod is currently referencing this PVC"
 )
@@ -65,6 +66,10 @@ def _with_desired_finalizer(obj: Any, finalizer: str) -> Any:
     return replace(obj, metadata=replace(metadata, finalizers=finalizers))
 
 
+def _index_terminating_by_namespace(obj: HasMetadata) -> tuple[str, ...]:
+    return () if obj.metadata.deletion_timestamp is None else (obj.metadata.namespace,)
+
+
 class ClaimProtection:
     """Manages the PVC protection finalizer. Work queue keys are ``namespace/name``."""
 
@@ -76,10 +81,12 @@ class ClaimProtection:
         self._environment = environment
         self._claims = environment.listers.lister(PersistentVolumeClaim)
         self._pods = environment.listers.lister(Pod)
+        self._unused: set[str] = set()
+        """The UIDs of terminating PVCs to which no pod referred in the last list from the server."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, own_key),
+            Watch(PersistentVolumeClaim, own_key, {_TERMINATING: _index_terminating_by_namespace}),
             Watch(Pod, self._queue_keys_for_pod_change, INDEX),
         )
 
@@ -103,11 +110,20 @@ class ClaimProtection:
         if claim.metadata.deletion_timestamp is not None:
             if any(_pod_may_mount_claim(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key)):
                 return Result()
-            listed = await self._client.list(Pod, namespace=claim.metadata.namespace)
-            if any(_pod_may_mount_claim(pod, claim) for pod in listed.items):
+            if await self._is_in_use_on_server(claim):
                 return NOT_CACHED
         await self._client.update(_with_desired_finalizer(claim, CLAIM_FINALIZER))
         return Result()
+
+    async def _is_in_use_on_server(self, claim: PersistentVolumeClaim) -> bool:
+        """One list answers for all PVCs that were terminating before it, because no new pod can use those."""
+        if claim.metadata.uid in self._unused:
+            return False
+        terminating = self._claims.by_index(_TERMINATING, claim.metadata.namespace)
+        pods = await self._client.list(Pod, namespace=claim.metadata.namespace)
+        used = {name for pod in pods for name, _ in iter_pod_pvcs(pod)}
+        self._unused = {each.metadata.uid for each in terminating if each.metadata.name not in used}
+        return claim.metadata.name in used and any(_pod_may_mount_claim(pod, claim) for pod in pods)
 
     async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
         """Updates the PVC's Unused condition. Unbound PVCs are skipped, to avoid write conflicts with the

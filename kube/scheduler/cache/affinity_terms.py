@@ -13,7 +13,8 @@ import msgspec
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Affinity, Namespace, Pod, PodAffinity, PodAffinityTerm, PodAntiAffinity
-from kube.apimachinery.labels import EQUALS, IN, NOTHING, Selector, SelectorError, from_label_selector
+from kube.apimachinery.label_index import SelectorIndex
+from kube.apimachinery.labels import NOTHING, Selector, SelectorError, from_label_selector
 from kube.base.cache import LruCache
 from kube.client.cache.lister import Lister
 
@@ -115,10 +116,9 @@ class AffinityTermIndex:
         self._last: tuple[Affinity, str, PodAffinityTerms] | None = None
         """Caches the last result of ``get_pod_terms``, because consecutive pods often come from the same template."""
         self._rows: dict[Key, dict[int, int]] = {}
-        self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedPodAffinityTerm]] = {}
-        """The affinity terms of assigned pods. Each term is indexed by one of the labels that it requires, or
-        by None if it requires no label.
-        """
+        self.assigned: dict[tuple[Key, int], AssignedPodAffinityTerm] = {}
+        """The affinity terms of assigned pods, by name."""
+        self._index = SelectorIndex[tuple[Key, int]]()
         self._namespaces: Lister[Namespace] | None = None
         self._watch_namespaces = watch_namespaces
 
@@ -187,7 +187,8 @@ class AffinityTermIndex:
     def clear(self) -> None:
         """Clears the index of assigned pods' terms."""
         self._rows.clear()
-        self.by_label.clear()
+        self.assigned.clear()
+        self._index = SelectorIndex()
 
     def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
         terms = self.get_pod_terms(pod)
@@ -196,8 +197,9 @@ class AffinityTermIndex:
         rows = self._rows.get(terms.key)
         if rows is None:
             rows = self._rows[terms.key] = {}
-            for placed, label in _iter_term_and_label_pairs(terms, rows):
-                self.by_label.setdefault(label, {})[placed.name] = placed
+            for placed in _iter_assigned_terms(terms, rows):
+                self.assigned[placed.name] = placed
+                self._index.put(placed.name, placed.term.selector)
         number = rows.get(row, 0) + sign
         if number:
             rows[row] = number
@@ -205,42 +207,26 @@ class AffinityTermIndex:
         del rows[row]
         if not rows:
             del self._rows[terms.key]
-            for placed, label in _iter_term_and_label_pairs(terms, rows):
-                del self.by_label[label][placed.name]
-                if not self.by_label[label]:
-                    del self.by_label[label]
+            for placed in _iter_assigned_terms(terms, rows):
+                del self.assigned[placed.name]
+                self._index.discard(placed.name)
 
     def terms_matching_pod(self, pod: Pod) -> list[AssignedPodAffinityTerm]:
-        by_label = self.by_label
-        if not by_label:
+        if not self.assigned:
             return []
-        return [
-            placed
-            for label in (None, *pod.metadata.labels.items())
-            if label in by_label
-            for placed in by_label[label].values()
-            if self.matches_pod(placed.term, pod)
-        ]
+        candidates = [self.assigned[name] for name in self._index.find_candidates(pod.metadata.labels)]
+        return [placed for placed in candidates if self.matches_pod(placed.term, pod)]
 
     def count_pods_per_term_set_on_node(self, row: int) -> dict[Key, int]:
         """Counts the pods on the node at index ``row``, grouped by their affinity terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
-def _iter_term_and_label_pairs(
+def _iter_assigned_terms(
     terms: PodAffinityTerms, rows: Mapping[int, int]
-) -> Iterator[tuple[AssignedPodAffinityTerm, tuple[str, str] | None]]:
-    """Yields a (term, label) pair for each pod label under which an affinity term is indexed. The label is
-    None if the term requires no specific label value. Terms whose selector matches nothing are skipped.
-    """
+) -> Iterator[AssignedPodAffinityTerm]:
+    """Yields a pod's terms, except those whose selector matches nothing."""
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
-        if term.selector == NOTHING:
-            continue
-        placed = AssignedPodAffinityTerm((terms.key, number), term, number in forbidding, rows)
-        needed = next((each for each in term.selector.requirements if each.operator in (IN, EQUALS)), None)
-        if needed is None:
-            yield placed, None
-        else:
-            for value in set(needed.values):
-                yield placed, (needed.key, value)
+        if term.selector != NOTHING:
+            yield AssignedPodAffinityTerm((terms.key, number), term, number in forbidding, rows)

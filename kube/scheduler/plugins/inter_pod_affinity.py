@@ -73,7 +73,7 @@ class InterPodAffinity(VectorPlugin):
         if they have the same affinity terms and match the same terms of existing pods.
         """
         known = self._terms
-        if pod.pod.spec.affinity is None and not known.by_label:
+        if pod.pod.spec.affinity is None and not known.assigned:
             return ()
         terms = known.get_pod_terms(pod.pod)
         others = known.terms_matching_pod(pod.pod)

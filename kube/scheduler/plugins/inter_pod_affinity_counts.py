@@ -143,7 +143,7 @@ class AffinityCounts:
         for namespace in names:
             if self._known.matches_namespace(first, namespace):
                 yield from groups.matching_pod_counts_by_node(
-                    namespace, partial(self._known.all_terms_match_pod, terms)
+                    namespace, first.selector, partial(self._known.all_terms_match_pod, terms)
                 )
 
     def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:

@@ -67,7 +67,7 @@ class SpreadCounts:
         self._domain_sizes = np.bincount(self.domains[valid], minlength=number)
         self.lacking = self._domain_sizes.item(0)
         """The number of nodes without the topology key."""
-        self.on_row = columns.groups.count_pods(namespace, self.matches_pod, size)
+        self.on_row = columns.groups.count_pods(namespace, constraint.selector, self.matches_pod, size)
         domains = self.domains[counted]
         self.pods: Ints = np.bincount(domains, self.on_row[counted], number).astype(np.int64)
         """The number of pods in each domain."""

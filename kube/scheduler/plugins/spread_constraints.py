@@ -20,7 +20,9 @@ from kube.apimachinery.labels import (
 )
 from kube.apimachinery.meta.accessor import controller_of
 from kube.base.cache import LruCache
+from kube.client.cache.by_selector import SELECTOR_INDEX, find_objects_that_select
 from kube.client.cache.lister import Lister
+from kube.client.cache.store import Indexer
 from kube.scheduler.framework.handle import FrameworkHandle
 
 DO_NOT_SCHEDULE: Final = "DoNotSchedule"
@@ -86,6 +88,9 @@ class SpreadConstraintResolver:
         self._workloads: dict[tuple[str, str], Lister[Any]] = {}
         if self._defaults:
             self._services = handle.lister(Service)
+            if isinstance(self._services, Indexer):  # any other lister stays empty
+                for name, function in SELECTOR_INDEX.items():
+                    self._services.add_index(name, function)
             self._workloads = {
                 ("v1", "ReplicationController"): handle.lister(ReplicationController),
                 ("apps/v1", "ReplicaSet"): handle.lister(ReplicaSet),
@@ -131,11 +136,9 @@ class SpreadConstraintResolver:
         empty selector if the pod has no Service and no controller.
         """
         metadata = pod.metadata
-        labels = metadata.labels.items()
         wanted: dict[str, str] = {}
-        for service in self._services.list(namespace=metadata.namespace):
-            if service.spec.selector.items() <= labels:
-                wanted.update(service.spec.selector)
+        for service in find_objects_that_select(self._services, pod):
+            wanted.update(service.spec.selector)
         owner = controller_of(metadata)
         lister = None if owner is None else self._workloads.get((owner.api_version, owner.kind))
         workload = None if lister is None or owner is None else lister.get(metadata.namespace, owner.name)

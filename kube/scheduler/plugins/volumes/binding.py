@@ -213,7 +213,9 @@ class VolumeBinding(VectorPlugin):
                 ClusterEvent(Resource.STORAGE_CLASS, _ADD_OR_UPDATE), _allowed_topologies_changed
             ),
             pvc_event_with_hint(_ADD_OR_UPDATE),
-            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, _ADD_OR_UPDATE)),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.PERSISTENT_VOLUME, _ADD_OR_UPDATE), self._known.may_volume_help
+            ),
             ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
             ClusterEventWithHint(
                 ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER), _stopped_reporting_capacity

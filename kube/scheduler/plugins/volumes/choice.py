@@ -15,6 +15,7 @@ from kube.api.helpers.volumes import (
     get_pvc_storage_class_name,
     is_binding_candidate,
     is_fully_bound,
+    iter_pod_pvcs,
     pv_storage_class,
     requested_storage,
     storage_capacity,
@@ -157,6 +158,14 @@ class VolumeMatcher:
 
     def _selected_node(self, claim: PersistentVolumeClaim) -> str | None:
         return self.selected.get(claim.metadata.uid, claim.metadata.annotations.get(SELECTED_NODE))
+
+    def may_volume_help(self, pod: Pod, _: PersistentVolume | None, volume: PersistentVolume) -> bool:
+        """A queueing hint. A PVC with immediate binding gains nothing from a volume until it refers to it."""
+        claims = (self.claims.get(pod.metadata.namespace, name) for name, _ in iter_pod_pvcs(pod))
+        return any(
+            claim.spec.volume_name == volume.metadata.name or self._has_delayed_binding(claim)
+            for claim in filter(None, claims)
+        )
 
     def _has_delayed_binding(self, claim: PersistentVolumeClaim) -> bool:
         found = self.classes.get("", get_pvc_storage_class_name(claim))
