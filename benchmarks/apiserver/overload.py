@@ -1,4 +1,4 @@
-"""The API server under ten times the load that it can serve, and with a watcher that has stopped reading."""
+"""The cluster under more load than it can serve, and with a watcher that has stopped reading."""
 
 import time
 from argparse import Namespace
@@ -8,6 +8,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from itertools import count, islice, pairwise
 
+from benchmarks.apiserver import backpressure
 from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
 from benchmarks.apiserver.load import Caller, Generator
 from benchmarks.apiserver.recording import Watcher, Watchers
@@ -19,7 +20,12 @@ from benchmarks.processes import megabytes, require_linux
 from benchmarks.results import percentile
 
 DESCRIPTION = (
-    "The load comes from an ordinary user that ignores Retry-After. First, 32 connections measure the rate that the "
+    "In the rows from pods to 900kb, an administrator writes with the project's client. A write is finished when a "
+    "watch shows its result: a Ready pod, an Established CRD, or the change itself. Two new clusters measure the best "
+    "rate with 16 and 128 unfinished writes, and a third gets a multiple of that rate. Each patched object has one "
+    "writer. Checked: every write succeeds, the watch stays open, no Lease is lost, and no node is NotReady. "
+    "In the rows list, patch and get, "
+    "the load comes from an ordinary user that ignores Retry-After. First, 32 connections measure the rate that the "
     "server can serve. Then requests are scheduled at a multiple of that rate. A request that finds no free "
     "connection is dropped, so 'sent' is lower if the server cannot even reject that many. The backlog is the time "
     "from the last request to the last response. A node is NotReady after 50 s without a heartbeat. The watchers "
@@ -34,9 +40,13 @@ UNREAD, LARGE = 40, 200_000
 
 
 def add_options(parser: Parser) -> None:
-    rows = (*LOADS, "watcher")
+    rows = (*backpressure.LOADS, *LOADS, "watcher")
     parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
-    parser.option("--times", 10, "the load, as a multiple of what the server can serve")
+    transports = backpressure.TRANSPORTS
+    parser.option("--transports", list(transports), "how the administrator writes", choices=transports)
+    parser.option("--write-times", 3, "the administrator's load, as a multiple of the best rate")
+    parser.option("--scale", 1, "multiplies the number of the administrator's writes", type=amount)
+    parser.option("--times", 10, "the ordinary user's load, as a multiple of what the server can serve")
     parser.option("--seconds", 60, "how long each load lasts", type=amount)
     parser.option("--connections", 2000, "number of connections for the load")
     parser.option("--pods", 500, "number of pods to list, patch and read")
@@ -176,6 +186,10 @@ def stalled_watcher(report: Report, target: Target, options: Namespace) -> None:
 def run(report: Report, options: Namespace) -> None:
     require_linux()
     for row in options.rows:
+        if row in backpressure.LOADS:
+            for transport in options.transports:
+                backpressure.measure(report, row, transport, options)
+            continue
         report.progress(f"{row}: starting")
         with programs() as cluster:
             kube_up_with_nodes(cluster, NODES)

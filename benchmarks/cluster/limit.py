@@ -5,9 +5,10 @@ import time
 from argparse import Namespace
 from collections import defaultdict
 from dataclasses import replace
+from math import inf
 
 from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
-from benchmarks.apiserver.load import Generator, OpenLoop
+from benchmarks.apiserver.load import Generator, OpenLoop, Sample
 from benchmarks.apiserver.servers import kube_up_with_nodes, programs
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
@@ -15,14 +16,18 @@ from benchmarks.processes import megabytes, processor_seconds, require_linux
 from benchmarks.results import Row, percentile, with_unit
 
 DESCRIPTION = (
-    "The nodes are Ready before timing starts. Pods are created over HTTPS at a fixed rate, whether or not the server "
-    "keeps up, with 3,000 per namespace. For every tenth pod, an earlier one is read. Latencies count from when a "
-    "request was due. A pod has started when a watch shows it Running. The targets are Kubernetes' SLOs. The cost per "
-    "pod includes that of the idle nodes during the run. Checked: every response, and that every pod runs."
+    "The nodes are Ready before timing starts. Pods are created over HTTPS, with 3,000 per namespace. The first run "
+    "creates them as fast as the cluster accepts them. If it misses one of Kubernetes' objectives, each further run "
+    "offers a fixed rate, a fifth below the last, and counts latencies from when a request was due. The table shows the "
+    "first run that meets them all. Another client reads a pod 20 times per second. A pod has started when a watch shows "
+    "it Running. The cost per pod includes that of the idle nodes. Checked: every response, and that every pod runs."
 )
 PODS_IN_NAMESPACE = 3000
 """Kubernetes' limit."""
-CONNECTIONS = 128
+CONNECTIONS = 64
+GETS_PER_SECOND = 20
+MAX_RUNS = 5
+RATE_STEP = 0.8
 PERIOD = 5.0
 """Seconds between two points of the charts."""
 NUMBER = re.compile(rb'"name":"pod-(\d+)"')
@@ -31,7 +36,7 @@ NUMBER = re.compile(rb'"name":"pod-(\d+)"')
 def add_options(parser: Parser) -> None:
     parser.option("--nodes", 5000, "number of nodes")
     parser.option("--pods", 150_000, "number of pods")
-    parser.option("--rate", 500, "pods created per second")
+    parser.option("--rate", None, "measure only this many pods per second, instead of searching")
     parser.option(
         "--fractions", [0.1, 1.0], "fractions of --nodes and --pods to measure", type=amount, metavar="X"
     )
@@ -56,20 +61,23 @@ class Running(Connection):
 
 
 class Load:
-    """Creates pods at a fixed rate, and watches them until they are Running."""
+    """Creates pods and watches them until they are Running. Without a rate, each free connection creates one."""
 
-    def __init__(self, generator: Generator, first: Target, pods: int, rate: int) -> None:
+    def __init__(self, generator: Generator, first: Target, pods: int, rate: float | None) -> None:
         self._generator, self._pods, self._rate = generator, pods, rate
         self._targets = [replace(first, namespace=f"bench-{at}") for at in range(0, pods, PODS_IN_NAMESPACE)]
         for target in self._targets:
             target.create_namespace()
         self._loop = OpenLoop(generator, first.endpoint, CONNECTIONS)
+        self._reader = OpenLoop(generator, first.endpoint, GETS_PER_SECOND)
+        self._reads = 0
         self.running: dict[int, float] = {}
         self.ended_watches = 0
         self._watch(first.endpoint)
         self.creates: list[float] = []
         self.gets: list[float] = []
-        self._sent = 0
+        self._due: list[float] = []
+        """When each pod that has been sent was due."""
 
     def _watch(self, endpoint: Endpoint) -> None:
         """An overloaded server ends a watch that falls behind. The next one begins with all running pods."""
@@ -85,34 +93,43 @@ class Load:
 
         self._generator.add(watch, receive)
 
-    def due(self, number: int) -> float:
-        return self._generator.began + number / self._rate
+    def _get_next_create_time(self, now: float) -> float:
+        if len(self._due) == self._pods:
+            return inf
+        if self._rate is None:
+            return now if self._loop.unanswered < CONNECTIONS else inf
+        return self._generator.began + len(self._due) / self._rate
 
     @property
     def is_done(self) -> bool:
-        return len(self.running) == self._pods and not self._loop.unanswered
+        return len(self.running) == self._pods and not self._loop.unanswered and not self._reader.unanswered
 
     def run_until(self, end: float) -> None:
         while (now := time.perf_counter()) < end and not self.is_done:
-            while self._sent < self._pods and self.due(self._sent) <= now:
-                self._send(self._sent)
-                self._sent += 1
-            self._generator.poll((self.due(self._sent) if self._sent < self._pods else end) - now)
+            while (create_at := self._get_next_create_time(now)) <= now:
+                self._create_pod(create_at)
+            while (read_at := self._generator.began + self._reads / GETS_PER_SECOND) <= now:
+                self._read_pod(read_at)
+            self._generator.poll(min(create_at, read_at, end) - now)
 
-    def _send(self, number: int) -> None:
+    def _create_pod(self, due: float) -> None:
+        number = len(self._due)
+        self._due.append(due)
         target = self._targets[number // PODS_IN_NAMESPACE]
-        request = target.endpoint.request
         self._loop.send(
-            request("POST", target.pods, target.pod(f"pod-{number}")), self.due(number), self.creates
+            target.endpoint.request("POST", target.pods, target.pod(f"pod-{number}")), due, self.creates
         )
-        if number % 10 == 9 and self.running:
-            earlier = next(reversed(self.running))
-            path = f"{self._targets[earlier // PODS_IN_NAMESPACE].pods}/pod-{earlier}"
-            self._loop.send(request("GET", path), self.due(number), self.gets)
+
+    def _read_pod(self, due: float) -> None:
+        self._reads += 1
+        if 0 < len(self.running) < self._pods:
+            number = next(reversed(self.running))
+            target = self._targets[number // PODS_IN_NAMESPACE]
+            self._reader.send(target.endpoint.request("GET", f"{target.pods}/pod-{number}"), due, self.gets)
 
     def starts(self, skipped: int = 0) -> list[float]:
         """Returns the pods' startup latencies in seconds, in the order in which they started."""
-        return [seen - self.due(number) for number, seen in list(self.running.items())[skipped:]]
+        return [seen - self._due[number] for number, seen in list(self.running.items())[skipped:]]
 
 
 def follow(report: Report, name: str, load: Load, pid: int) -> None:
@@ -155,13 +172,16 @@ def readiness(endpoint: Endpoint) -> dict[str, str]:
     }
 
 
-def measure(report: Report, name: str, nodes: int, pods: int, options: Namespace) -> list[Row]:
-    """Add the rows of one size to the report. Returns them without the size in their names."""
+def measure(
+    report: Report, name: str, size: tuple[int, int], rate: float | None, profile: str | None
+) -> tuple[list[Row], Sample]:
+    """Runs one cluster of this many nodes and pods. The rows that have a ``bar`` are the objectives."""
+    nodes, pods = size
     report.progress(f"{name}: starting the nodes")
     with programs() as cluster, Generator() as generator:
-        kube_up_with_nodes(cluster, nodes, options.profile)
+        kube_up_with_nodes(cluster, nodes, profile)
         [pid] = cluster.pids
-        load = Load(generator, Target(cluster.admin, "", scheduler="default-scheduler"), pods, options.rate)
+        load = Load(generator, Target(cluster.admin, "", scheduler="default-scheduler"), pods, rate)
         ready = readiness(cluster.admin)
         empty, used = megabytes(pid), processor_seconds([pid])
         generator.start_clock()
@@ -179,7 +199,7 @@ def measure(report: Report, name: str, nodes: int, pods: int, options: Namespace
         )
     rows = [
         Row("memory without pods", "MB", [empty], chart="Memory"),
-        Row("peak of memory", "MB", [peak], 2048, chart="Memory"),
+        Row("peak of memory", "MB", [peak], chart="Memory"),
         Row("p99 of creates", "s", [percentile(load.creates, 99)], 1, chart="Latency"),
         Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], 1, chart="Latency"),
         Row("p99 of pod start", "s", [percentile(load.starts(), 99)], 5, chart="Latency"),
@@ -188,6 +208,27 @@ def measure(report: Report, name: str, nodes: int, pods: int, options: Namespace
         Row("processor time for each pod", "ms", [used / pods * 1e3], chart="Processor time for each pod"),
         Row("memory for each pod", "KB", [(peak - empty) * 1024 / pods], chart="Memory for each pod"),
     ]
+    return rows, sample
+
+
+def find_highest_rate(report: Report, name: str, size: tuple[int, int], options: Namespace) -> list[Row]:
+    """Adds the rows of one size to the report. Returns them without the size in their names."""
+    rate = options.rate
+    for _ in range(MAX_RUNS):
+        title = name if rate is None else f"{name} at {rate:,.0f}/s"
+        rows, sample = measure(report, title, size, rate, options.profile)
+        missed = [
+            f"{row.name} is {with_unit(row.median, row.unit)}"
+            for row in rows
+            if row.bar is not None and row.median > row.bar
+        ]
+        if missed:
+            report.note(f"{title} misses the objectives: {', '.join(missed)}.")
+        if not missed or options.rate:
+            break
+        rate = RATE_STEP * sample.rate
+    else:
+        raise BenchmarkError(f"no rate met the objectives; in the last run, {title}, {', '.join(missed)}")
     for row in rows:
         report.row(
             f"{name}: {row.name}", row.unit, bar=row.bar, better=row.better, chart=row.chart
@@ -202,7 +243,7 @@ def run(report: Report, options: Namespace) -> None:
     for fraction in options.fractions:
         nodes, pods = (max(1, round(each * fraction)) for each in (options.nodes, options.pods))
         name = f"{nodes:,} nodes, {pods:,} pods"
-        columns[name] = measure(report, name, nodes, pods, options)
+        columns[name] = find_highest_rate(report, name, (nodes, pods), options)
     report.result.summary = [["", *columns, "Target"]] + [
         [rows[-1].name, *(with_unit(row.median, row.unit) for row in rows), rows[-1].target]
         for rows in zip(*columns.values(), strict=True)

@@ -326,8 +326,18 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
             "--rows patch watcher --seconds 0.2 --connections 4 --pods 2 --watchers 2 --patches 1",
             "patch: backlog",
         ),
+        (
+            "apiserver/overload",
+            "--rows pods 50kb --transports embedded --scale 0.004",
+            "pods, embedded: finished",
+        ),
+        ("cluster/scaling", "--kinds Service --few 2 --many 4", "Service: delete, ratio"),
         ("apiserver/stalled", "--runs 1 --watchers 2 --pods 20", "peak memory with 2 stalled watchers"),
-        ("cluster/limit", "--nodes 2 --pods 30 --fractions 1", "2 nodes, 30 pods: p99 of pod start"),
+        (
+            "cluster/limit",
+            "--nodes 2 --pods 30 --fractions 1 --rate 500",
+            "2 nodes, 30 pods: p99 of pod start",
+        ),
     ],
 )
 def test_a_small_run_passes_its_own_checks(name, arguments, row):
