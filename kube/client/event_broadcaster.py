@@ -40,6 +40,8 @@ MAX_QUEUED: Final = 30_000
 """The maximum number of queued events. It is enough for 10,000 pods that start simultaneously on nodes that
 share a broadcaster.
 """
+MAX_QUEUED_BYTES: Final = 32 << 20
+"""The limit on the messages of the queued events. A message can quote a whole object."""
 CONCURRENT_WRITES: Final = 128
 """Enough for the events of all pods that start while one write is committed."""
 STALL_TIMEOUT: Final = 1.0
@@ -101,6 +103,7 @@ class EventBroadcaster:
         self.chance = rng
         self._names = EventNameGenerator(rng)
         self._max_queued = max_queued
+        self._queued_bytes = 0
         self._correlator = EventCorrelator()
         self._queue: deque[_EventRecord] = deque()
         """Recorded events that have not been through the ``EventCorrelator`` yet."""
@@ -155,10 +158,11 @@ class EventBroadcaster:
     def record(self, record: _EventRecord) -> None:
         """Queues an event. Never blocks or raises."""
         waiting = len(self._queue) + len(self._writes)
-        if waiting >= self._max_queued or self._tasks.closed:
+        if waiting >= self._max_queued or self._queued_bytes >= MAX_QUEUED_BYTES or self._tasks.closed:
             self.dropped += 1
             return
         self._queue.append(record)
+        self._queued_bytes += len(record.message)
         self._start_writers()
 
     def _start_writers(self) -> None:
@@ -229,7 +233,9 @@ class EventBroadcaster:
         """Turns queued records into pending writes. An event is merged into a pending write with the same name."""
         now = self.clock.monotonic()
         for _ in range(min(len(self._queue), items_per_time_slice(16))):
-            event = self._correlator.correlate(self._build_event(self._queue.popleft()), now)
+            record = self._queue.popleft()
+            self._queued_bytes -= len(record.message)
+            event = self._correlator.correlate(self._build_event(record), now)
             if event is None:
                 self.dropped += 1
                 continue
@@ -239,7 +245,13 @@ class EventBroadcaster:
                 waiting = self._writes[name] = _PendingWrite(event, not is_repeated_event(event))
                 self._ready_writes.append(waiting)
             else:
+                self._queued_bytes -= len(waiting.event.message)
                 waiting.event = event
+            self._queued_bytes += len(event.message)
+
+    def _forget_write(self, write: _PendingWrite) -> None:
+        del self._writes[write.event.metadata.name]
+        self._queued_bytes -= len(write.event.message)
 
     def _build_event(self, record: _EventRecord) -> Event:
         name = self._names.next(record.about.name, record.now)
@@ -278,7 +290,7 @@ class EventBroadcaster:
                     write.tries += 1
                 while waiting and waiting[0].tries >= MAX_TRIES:
                     self._drop_event(waiting[0].event, error)
-                    del self._writes[waiting.popleft().event.metadata.name]
+                    self._forget_write(waiting.popleft())
             else:
                 waiting.popleft()
                 break
@@ -307,7 +319,7 @@ class EventBroadcaster:
             else:
                 self.written += 1
                 write.is_new = False
-        del self._writes[written.metadata.name]
+        self._forget_write(write)
 
     def _send_event_write(self, write: _PendingWrite) -> Awaitable[Event]:
         event = write.event

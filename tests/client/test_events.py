@@ -394,3 +394,12 @@ async def test_no_more_events_are_recorded_for_a_cluster_in_which_nothing_reads_
         world.recorder.event(pod(name), "Normal", "R", "m")
         await world.broadcaster.flush()
     assert len(calls) == 1
+
+
+async def test_the_queue_is_limited_in_bytes_until_its_events_are_written(world, monkeypatch):
+    monkeypatch.setattr("kube.client.event_broadcaster.MAX_QUEUED_BYTES", 3000)
+    for turn in (1, 2):
+        for name in "aabcd":
+            world.recorder.event(pod(name), "Normal", "R", "m" * 1000)
+        await world.broadcaster.flush()
+        assert world.broadcaster.dropped == 2 * turn
