@@ -55,8 +55,8 @@ class _LazyDynamicAdmissionPlugin:
         self._parts = parts
 
     async def _list_configurations(self, ctx: AdmissionContext) -> list[Any]:
-        # A plugin never applies to its own configuration. Loading it anyway after each change of it would
-        # take quadratic time.
+        # Policies bypass policies and webhooks, and webhook configurations bypass webhooks, so that a broken
+        # one can always be deleted. Deciding that first avoids reloading all of them after each change.
         if ctx.resource.group == GROUP and (self._is_webhook or "AdmissionPolicy" in ctx.resource.kind):
             return []
         return await self._objects.list()

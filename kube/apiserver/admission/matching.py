@@ -4,7 +4,7 @@ Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/webhook/predicate
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
 from msgspec import Struct
 
@@ -21,13 +21,6 @@ from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.versions import VersionConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
-
-_GROUP: Final = "admissionregistration.k8s.io"
-_WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
-_POLICY_KINDS: Final = (
-    *("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
-    *("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"),
-)
 
 
 class MatchCriteria(Struct, frozen=True):
@@ -61,17 +54,7 @@ def match_criteria_from_rules(
     return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
-def is_admission_policy(attributes: AdmissionAttributes) -> bool:
-    """Policies and their bindings bypass policies, so that a broken one can always be deleted."""
-    group, _, kind = attributes.kind
-    return group == _GROUP and kind in _POLICY_KINDS
-
-
 def is_exempt_from_webhooks(attributes: AdmissionAttributes, features: EnabledFeatureGates) -> bool:
-    """Only a policy can guard a webhook configuration, so that a broken webhook can always be deleted."""
-    group, _, kind = attributes.kind
-    if group == _GROUP:
-        return kind in _WEBHOOK_KINDS or kind in _POLICY_KINDS
     is_review = (attributes.resource.group, attributes.resource.plural) in REVIEWS
     return is_review and "ExcludeAdmissionWebhookVirtualResources" in features
 

@@ -12,7 +12,7 @@ from kube.apimachinery.labels import SelectorError
 from kube.apiserver.admission.attributes import AdmissionAttributes, to_raw_json
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_admission_policy
+from kube.apiserver.admission.matching import AdmissionRequestMatcher
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.policies.hooks import Binding, PolicyWithBindings
 from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
@@ -49,7 +49,7 @@ class PolicyInvocationResolver:
         self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyWithBindings[Any]]
     ) -> list[PolicyInvocation | MisconfiguredPolicy]:
         found: list[PolicyInvocation | MisconfiguredPolicy] = []
-        if subject.resource.group in _EXCLUDED_API_GROUPS or is_admission_policy(subject):
+        if subject.resource.group in _EXCLUDED_API_GROUPS:
             return found
         for hook in hooks:
             binding = None
