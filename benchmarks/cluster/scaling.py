@@ -111,11 +111,13 @@ async def measure(
 def run(report: Report, options: Namespace) -> None:
     nodes = max(50, options.many // PODS_PER_NODE + 1)
     for kind in options.kinds:
+        # Each quota is checked against all others, which would take far longer than the rest of the run.
+        divisor = 10 if kind == "ResourceQuota" else 1
+        counts = [max(1, each // divisor) for each in (options.few, options.many)]
         for _ in report.runs(options.runs, kind):
-            few = run_as_kube_up(measure(Cluster(nodes=nodes), kind, options.few))
-            many = run_as_kube_up(measure(Cluster(nodes=nodes), kind, options.many))
+            few, many = (run_as_kube_up(measure(Cluster(nodes=nodes), kind, count)) for count in counts)
             for phase in few:
-                for side, (count, costs) in enumerate(((options.few, few), (options.many, many))):
+                for side, (count, costs) in enumerate(zip(counts, (few, many), strict=True)):
                     row = report.row(
                         f"{kind}: {phase} one of {count:,}", "ms", chart=phase.capitalize(), side=side
                     )

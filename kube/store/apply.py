@@ -108,7 +108,7 @@ class StateMachine:
         self.alarms: tuple[Alarm, ...] = ()
         """The active alarms, sorted."""
         self.members = MemberTable()
-        self._appliers = self._APPLIERS
+        self._appliers = dict(self._APPLIERS)
 
     def apply(self, request: object) -> Result | StoreError:
         try:
@@ -330,7 +330,7 @@ class StateMachine:
         """Sets the active alarms and selects the request handlers that enforce them (like etcd's applierV3Capped)."""
         self.alarms = tuple(sorted(alarms))
         raised = {alarm.type for alarm in alarms}
-        self._appliers = self._APPLIERS
+        self._appliers = dict(self._APPLIERS)
         if AlarmType.CORRUPT in raised:
             self._appliers = dict.fromkeys(self._APPLIERS, StateMachine._raise_corrupt_error)
             self._appliers |= {
@@ -338,7 +338,6 @@ class StateMachine:
                 MemberAttributes: StateMachine._apply_member_attributes,
             }
         elif AlarmType.NOSPACE in raised:
-            self._appliers = dict(self._APPLIERS)
             for growing in (Put, OptimisticPut, Txn, LeaseGrantRequest):
                 self._appliers[growing] = StateMachine._apply_under_nospace_alarm
 

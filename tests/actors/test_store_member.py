@@ -134,7 +134,7 @@ async def test_a_member_that_crashes_is_restarted_and_catches_up(three: World, m
     crashed = replica.member
     assert crashed is not None
 
-    def bug(*_: Any) -> None:
+    def bug(machine: object, *_: Any) -> None:
         raise RuntimeError("a bug in the state machine")
 
     crashed.machine._appliers = {**crashed.machine._appliers, OptimisticPut: bug}
@@ -213,10 +213,10 @@ async def test_after_a_crash_during_a_batch_all_its_requests_are_answered(one: W
     assert member is not None
     apply = member.machine._appliers[OptimisticPut]
 
-    def bug(request: OptimisticPut) -> Any:
+    def bug(machine: object, request: OptimisticPut) -> Any:
         if request.key == b"k3":
             raise RuntimeError("a bug in the state machine")
-        return apply(request)
+        return apply(machine, request)
 
     member.machine._appliers[OptimisticPut] = bug
     begin = slept()

@@ -15,6 +15,7 @@ from kube.apiserver.endpoints import watch as watch_module
 from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
 from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
+from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.metrics import Counter
 from kube.client.interface import Request, RequestOptions
 
@@ -520,3 +521,18 @@ async def test_a_watch_that_ends_before_its_stream_is_opened_is_still_told():
     stream.on_opened(writer, writer.finish)
     await turn()
     assert writer.finished
+
+
+@pytest.mark.parametrize("is_reading", [True, False])
+async def test_only_a_watcher_that_reads_can_throttle_writes(is_reading):
+    stream, writer = new_stream(), Writer()
+    writer.congested = not is_reading
+    stream.on_opened(writer, writer.finish)
+    large = ConfigMap(metadata=ObjectMeta(name="a"), data={"a": "a" * 900_000})
+    stream.deliver([StoredEvent("ADDED", StoredObjectVersion(b"a", 5, large, encode(large)))])
+    stream.flush()
+    scheduler = get_checkpoint_scheduler()
+    scheduler.stopwatch = lambda: 0.0
+    admitted = sum(scheduler.may_continue_without_yielding(1, "writes") for _ in range(5))
+    assert admitted == (1 if is_reading else 5)
+    stream.on_connection_lost()

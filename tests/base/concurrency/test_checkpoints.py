@@ -10,10 +10,13 @@ import pytest
 
 from kube.base.concurrency.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
+    MAX_PAUSE_ITERATIONS,
     Queue,
+    admit_request,
     checkpoint,
     get_checkpoint_scheduler,
     iter_batches_with_checkpoints,
+    report_backlog,
 )
 from kube.base.concurrency.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
 from kube.base.concurrency.offload import offload
@@ -127,3 +130,34 @@ def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
     references = asyncio.run(main())
     gc.collect()
     assert [each() for each in references] == [None, None]
+
+
+async def write(done: list[Any], client: str, resource: str = "pods") -> None:
+    await admit_request(client, resource, "", is_write=True)
+    done.append(f"{client} {resource}")
+
+
+def test_during_a_backlog_writes_get_their_minimum_share_by_turns_and_leases_pass():
+    done: list[str] = []
+
+    async def start_pod() -> None:
+        await checkpoint(SLICE, "pods")
+        done.append("started")
+
+    pods = [start_pod() for _ in range(4 * MAX_PAUSE_ITERATIONS - 8)]
+    flood = [write(done, "flood") for _ in range(100)]
+    found = run(iterations(done, [*pods, *flood, write(done, "other"), write(done, "flood", "leases")]))
+    during = [name for each in found[: len(pods)] for name in each if name != "started"]
+    assert during == ["flood pods", "flood leases", "flood pods", "other pods", "flood pods"]
+    assert len(found) < len(pods) + 10
+
+
+def test_a_backlog_that_makes_no_progress_stops_throttling():
+    done: list[str] = []
+
+    async def main() -> list[list[str]]:
+        report_backlog("watches")
+        await asyncio.sleep(1)
+        return await iterations(done, [write(done, "a") for _ in range(20)])
+
+    assert len(run(main())) == 1

@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import sys
 import time
+from contextlib import AsyncExitStack
 
 import pytest
 from aiohttp import web
@@ -21,8 +22,10 @@ from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
+from kube.base.outgoing import connections
 from kube.client.errors import ConnectionFailedError, KubeconfigError
 from kube.client.http import codec as http_codec
+from kube.client.http import limiter
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection, ExecConfig, ExecEnv
@@ -555,3 +558,19 @@ async def test_a_list_that_compresses_like_a_bomb_is_read_again_without_compress
     async with Client(HTTPTransport(Connection(world.server.url)), resources=world.api.resources) as client:
         assert len((await client.list(ConfigMap)).items) == 60
     assert ["gzip" in each.headers["Accept-Encoding"] for each in world.server.seen] == [True, False]
+
+
+async def test_many_calls_share_few_connections_which_watches_do_not_use_up(world, monkeypatch):
+    monkeypatch.setattr(limiter, "STALL_SECONDS", 3600)
+    monkeypatch.setattr("kube.client.http.transport.MAX_REQUESTS", 4)
+    opened = []
+    open_socket = connections._socket_with_keepalive
+    monkeypatch.setattr(
+        connections, "_socket_with_keepalive", lambda to: opened.append(to) or open_socket(to)
+    )
+    client = world.client()
+    async with AsyncExitStack() as watches:
+        for _ in range(5):
+            await watches.enter_async_context(client.watch(ConfigMap, timeout_seconds=600))
+        await asyncio.gather(*(client.create(pod(f"p{number}")) for number in range(100)))
+    assert len(opened) == 5 + 4

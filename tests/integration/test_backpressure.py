@@ -1,0 +1,101 @@
+"""A cluster under more writes than it can finish. Time is virtual, so only the order of work counts."""
+
+import asyncio
+import gc
+import weakref
+from collections import Counter
+
+import pytest
+
+from benchmarks.cluster.scaling_workloads import manifest, pod, workload
+from kube import Cluster
+from kube.base.clock import LoopClock
+from kube.base.concurrency.checkpoints import report_backlog
+from kube.simulation.loop import run
+from kube.store.apply import StateMachine
+from kube.store.member import Member
+from tests.apiserver.wire import served
+
+MAPS = "/api/v1/namespaces/default/configmaps"
+
+
+def new_cluster(nodes: int) -> Cluster:
+    return Cluster(nodes=nodes, clock=LoopClock(1.7e9), seed=1)
+
+
+def version(obj) -> int:
+    return int(obj.metadata.resource_version)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("build", "count"), [(pod, 800), (lambda n: workload("Deployment", n), 400)], ids=["pods", "deployments"]
+)
+def test_most_pods_have_started_when_the_last_write_is_accepted(build, count):
+    async def main() -> None:
+        async with new_cluster(8) as cluster:
+            created = await asyncio.gather(*(cluster.client.create(build(n)) for n in range(count)))
+            running = await cluster.client.list("pods", field_selector="status.phase=Running")
+            last = max(map(version, created))
+            assert sum(version(each) < last for each in running) > count / 3
+
+    run(main())
+
+
+def test_each_pod_has_its_started_event_before_it_is_ready():
+    async def main() -> None:
+        async with new_cluster(1) as cluster:
+            await asyncio.gather(*(cluster.client.create(pod(n)) for n in range(40)))
+            await asyncio.sleep(1)
+            events = await cluster.client.list("events", field_selector="reason=Started")
+            started = {each.involved_object.name: version(each) for each in events}
+            pods = await cluster.client.list("pods", field_selector="status.phase=Running")
+            assert sum(started[each.metadata.name] < version(each) for each in pods) == 40
+
+    run(main())
+
+
+def test_writes_wait_during_a_backlog_while_reads_pass_and_none_times_out():
+    async def keep_backlog() -> None:
+        while True:
+            report_backlog("pods")
+            asyncio.get_running_loop()._now += 0.5  # one write per iteration would take 100 s
+            await asyncio.sleep(0)
+
+    async def main() -> None:
+        async with served() as (_, connect), asyncio.TaskGroup() as tasks:
+            assert await connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", 999)) == 201
+            busy = tasks.create_task(keep_backlog())
+            writes = [connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", n)) for n in range(200)]
+            await writes[2]
+            assert await connect("admin").send("GET", f"{MAPS}/unit-999") == 200
+            assert sum(each.done() for each in writes) < 30
+            assert Counter(await asyncio.gather(*writes)) == {201: 200}
+            busy.cancel()
+
+    run(main())
+
+
+@pytest.mark.long
+def test_no_follower_needs_a_snapshot_while_large_values_are_written(monkeypatch):
+    installed = []
+    install = Member._install_raft_snapshot
+    monkeypatch.setattr(Member, "_install_raft_snapshot", lambda *args: installed.append(install(*args)))
+
+    async def main() -> None:
+        async with new_cluster(0) as cluster:
+            for number in range(200):
+                await cluster.store.put(b"large", bytes([number]) * (400_000 + number * 3000))
+            await asyncio.sleep(1)
+
+    run(main())
+    assert not installed
+
+
+def test_a_replaced_state_machine_is_freed_without_the_garbage_collector():
+    gc.disable()
+    try:
+        keys = weakref.ref(StateMachine(lambda: 0.0).kv)
+        assert keys() is None
+    finally:
+        gc.enable()

@@ -1,0 +1,52 @@
+"""No function's calls per object grow with the number of different objects. `cluster/scaling` has the times."""
+
+import cProfile
+from collections import Counter
+
+import pytest
+
+from benchmarks.cluster.scaling import Workload
+from kube import Cluster
+from kube.base.clock import LoopClock
+from kube.client.cache import store
+from kube.controllers.framework import ownership
+from kube.simulation.loop import run
+
+FEW = 16
+MANY = 80
+
+
+async def count_calls_per_unit(kind: str, count: int) -> Counter[str]:
+    """Returns how many calls each function makes. Waiting for a time slice is left out."""
+    async with Cluster(nodes=2, clock=LoopClock(1.7e9), seed=1) as cluster:
+        workload = Workload(cluster, kind, count)
+        with cProfile.Profile() as profile:
+            await workload.create()
+            await workload.delete()
+    calls = Counter()
+    for entry in profile.getstats():
+        if not isinstance(entry.code, str) and not entry.code.co_filename.endswith("checkpoints.py"):
+            calls[entry.code.co_qualname] += sum(each.callcount for each in entry.calls or ()) / count
+    return calls
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "CustomResourceDefinition",
+        "PodAntiAffinity",
+        "PodDisruptionBudget",
+        "ReplicaSetBesideOrphans",
+        "Service",
+        "ValidatingAdmissionPolicy",
+    ],
+)
+def test_the_calls_per_object_do_not_grow_with_the_number_of_objects(kind, monkeypatch):
+    # Small namespaces are scanned on purpose.
+    monkeypatch.setattr(store, "_LARGE_NAMESPACE_SIZE", 0)
+    monkeypatch.setattr(ownership, "_MAX_SCANNED_ORPHANS", 0)
+    few = run(count_calls_per_unit(kind, FEW))
+    many = run(count_calls_per_unit(kind, MANY))
+    grown = {name: (few[name], calls) for name, calls in many.items() if calls > 2.5 * few[name] + MANY / 4}
+    assert not grown
