@@ -134,7 +134,7 @@ async def test_a_member_that_crashes_is_restarted_and_catches_up(three: World, m
     crashed = replica.member
     assert crashed is not None
 
-    def bug(machine: object, *_: Any) -> None:
+    def bug(*_: Any) -> None:
         raise RuntimeError("a bug in the state machine")
 
     crashed.machine._appliers = {**crashed.machine._appliers, OptimisticPut: bug}

@@ -346,7 +346,8 @@ class HorizontalPodAutoscalerController:
             if other.startswith(f"{namespace}/") and self._selectors[other].matches(pod.metadata.labels)
         }
         if len(rivals) > 1:
-            message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(sorted(rivals))}]"
+            names = " ".join(each for each in self._selectors if each in rivals)
+            message = f"pods by selector {text} are controlled by multiple HPAs: [{names}]"
             self._report_selector_error(look, "AmbiguousSelector", message)
             return None
         return pods
