@@ -43,6 +43,7 @@ _PLAIN_HTTP_RESPONSE: Final = (
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
 )
 """The response of Go's server."""
+_ACCEPTS_PER_ITERATION: Final = 32
 _PEEK_INTERVAL_SECONDS: Final = 0.005
 
 log = get_logger(__name__)
@@ -146,10 +147,10 @@ class ConnectionAcceptor:
         self._listeners.clear()
 
     async def _accept_connections(self, listener: _AcceptTrackingSocket) -> None:
-        loop = asyncio.get_running_loop()
+        accepted = 0
         while True:
             try:
-                connected, client = await loop.sock_accept(listener)
+                connected, client = await _accept(listener)
             except ConnectionAbortedError:  # on macOS, the connection was reset while in the backlog
                 continue
             if descriptors.are_file_descriptors_scarce():
@@ -162,6 +163,9 @@ class ConnectionAcceptor:
                 self._connecting.start(
                     self._start_accepted_connection(listener, connected, client), name="connect"
                 )
+            accepted += 1
+            if not accepted % _ACCEPTS_PER_ITERATION:
+                await asyncio.sleep(0)
 
     async def _start_accepted_connection(
         self, listener: _AcceptTrackingSocket, connected: socket.socket, client: Any
@@ -208,6 +212,15 @@ class ConnectionAcceptor:
         if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
             self._last_warned[what] = now
             log.warning(what, **fields)
+
+
+async def _accept(listener: socket.socket) -> tuple[socket.socket, Any]:
+    """Uvloop's ``sock_accept`` takes one connection per iteration. On a busy loop, the others would time out."""
+    with suppress(BlockingIOError):
+        connected, client = listener.accept()
+        connected.setblocking(False)
+        return connected, client
+    return await asyncio.get_running_loop().sock_accept(listener)
 
 
 async def _peek(connected: socket.socket, size: int) -> bytes:

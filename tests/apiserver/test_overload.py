@@ -1,6 +1,8 @@
 """Requests that arrive faster than the processor answers them wait or get 429, and other clients go on."""
 
 import asyncio
+import contextlib
+import socket
 from collections import Counter
 
 import pytest
@@ -9,6 +11,7 @@ from kube.apiserver.flowcontrol import controller
 from kube.apiserver.flowcontrol.controller import OVERLOAD_WAIT_SECONDS, WORK_LIMIT_PER_ITERATION
 from kube.simulation.loop import run
 from tests.apiserver.wire import served
+from tests.base.test_acceptor import CLIENTS, Listening
 from tests.integration.hot_paths import calls_of
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -104,3 +107,18 @@ def test_a_stalled_watcher_adds_less_than_a_tenth_to_the_work_for_the_others():
             assert min(len(wire.received) for wire in readers) - len(stalled.received) == 220
 
     run(main())
+
+
+def test_waiting_connections_are_accepted_together_on_uvloop():
+    async def count_iterations() -> int:
+        async with Listening(tls=False) as server:
+            with contextlib.ExitStack() as clients:
+                for _ in range(CLIENTS):
+                    clients.enter_context(socket.create_connection(("127.0.0.1", server.port)))
+                iterations = 0
+                while len(server.made) < CLIENTS:
+                    iterations += 1
+                    await asyncio.sleep(0)
+                return iterations
+
+    assert pytest.importorskip("uvloop").run(count_iterations()) < CLIENTS / 2
