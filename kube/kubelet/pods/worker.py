@@ -26,7 +26,7 @@ from kube.kubelet.pods.kuberuntime import PodRuntime, pod_start_time
 from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
 from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
-from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
+from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields, merge_status
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
@@ -263,12 +263,19 @@ class PodWorker:
         self._host.remove_worker(uid)
 
     async def _write_terminal_status(self) -> None:
-        """Writes the pod's terminal status. Skips pods that were rejected, and pods that had already
-        terminated when this kubelet first saw them.
+        """Writes the pod's terminal status. Skips pods that had already terminated when this kubelet first saw
+        them.
         """
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             await self._write_status(build_terminal_pod_status(self._generate_status(terminal=True)))
+        elif (
+            self._written is not None
+            and is_phase_terminal(self._written.phase)
+            and kubelet_owned_fields(self._written) != kubelet_owned_fields(self.pod.status)
+        ):
+            # A delayed write, such as the scheduler's "Unschedulable", has overwritten the final status.
+            await self._write_status(merge_status(self.pod.status, self._written))
 
     # The status
 
