@@ -230,6 +230,8 @@ class HTTPTransport:
         was_closed = self._is_closed
         similar = self._limiters_by_kind.setdefault(kind, RequestLimiter(MAX_SIMILAR_REQUESTS))
         async with similar, self._limiter:
+            # Starting the other calls of a large gather can take so long that a new connection would time out.
+            await asyncio.sleep(0)
             if self._is_closed and not was_closed:
                 raise ClientClosedError
             yield
