@@ -83,9 +83,9 @@ def test_no_follower_needs_a_snapshot_while_large_values_are_written(monkeypatch
     monkeypatch.setattr(Member, "_install_raft_snapshot", lambda *args: installed.append(install(*args)))
 
     async def main() -> None:
-        async with new_cluster(0) as cluster:
+        async with Cluster(nodes=0, replicas=3, clock=LoopClock(1.7e9), seed=1) as cluster:
             for number in range(200):
-                await cluster.store.put(b"large", bytes([number]) * (400_000 + number * 3000))
+                await cluster.store.put(b"large", bytes([number]) * (1_400_000 if number % 2 else 200_000))
             await asyncio.sleep(1)
 
     run(main())
