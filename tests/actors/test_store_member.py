@@ -213,10 +213,10 @@ async def test_after_a_crash_during_a_batch_all_its_requests_are_answered(one: W
     assert member is not None
     apply = member.machine._appliers[OptimisticPut]
 
-    def bug(request: OptimisticPut) -> Any:
+    def bug(machine: object, request: OptimisticPut) -> Any:
         if request.key == b"k3":
             raise RuntimeError("a bug in the state machine")
-        return apply(request)
+        return apply(machine, request)
 
     member.machine._appliers[OptimisticPut] = bug
     begin = slept()

@@ -27,6 +27,7 @@ from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
 from kube.apiserver.storage.interface import StoredEvent
 from kube.base.cause import Tracer
+from kube.base.concurrency.checkpoints import report_backlog
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
 from kube.client.interface import Request, WatchFlow, WatchHandle
@@ -418,6 +419,8 @@ class WatchStream:
             writer.abort()
             return
         if pending or self._unsent:
+            if written:  # a client that does not read must not slow down writers
+                report_backlog("watches")
             if not writer.congested:
                 self._schedule_flush()
         elif self._ended:

@@ -26,10 +26,13 @@ from kube.kubelet.pods.kuberuntime import PodRuntime, pod_start_time
 from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
 from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
-from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
+from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields, merge_status
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
+_SYNC_COST_MICROSECONDS: Final = 250
+_EVENT_WRITE_ITERATIONS: Final = 3
+"""The event loop iterations in which a recorded Event is proposed, committed and sent to watchers."""
 
 
 class PodWorkerLifecycleStage(Enum):
@@ -81,7 +84,7 @@ class PodWorker:
 
     async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await checkpoint(queue="pods")
+            await checkpoint(_SYNC_COST_MICROSECONDS, "pods")
             self._dirty = False
             self.cancel_timer()
             try:
@@ -162,6 +165,11 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
+            if self.pod.status.phase == "Pending":
+                # Clients expect the Event "Started" before the pod is Ready. It only gets a head start,
+                # because an Event that can't be written must not delay its pod.
+                for _ in range(_EVENT_WRITE_ITERATIONS):
+                    await asyncio.sleep(0)
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
@@ -255,12 +263,19 @@ class PodWorker:
         self._host.remove_worker(uid)
 
     async def _write_terminal_status(self) -> None:
-        """Writes the pod's terminal status. Skips pods that were rejected, and pods that had already
-        terminated when this kubelet first saw them.
+        """Writes the pod's terminal status. Skips pods that had already terminated when this kubelet first saw
+        them.
         """
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             await self._write_status(build_terminal_pod_status(self._generate_status(terminal=True)))
+        elif (
+            self._written is not None
+            and is_phase_terminal(self._written.phase)
+            and kubelet_owned_fields(self._written) != kubelet_owned_fields(self.pod.status)
+        ):
+            # A delayed write, such as the scheduler's "Unschedulable", has overwritten the final status.
+            await self._write_status(merge_status(self.pod.status, self._written))
 
     # The status
 
