@@ -180,11 +180,11 @@ class Trial:
         half = len(self._memory) // 2
         return [
             Row("finished", "1/s", [self.rate], better="more"),
-            Row("of the best rate", "%", [100 * self.rate / best_rate], 90, better="more"),
-            Row("finished at the last write", "%", [finished], 90, better="more"),
-            Row("p99 until finished", "s", [percentile(delays, 99)], 5),
-            Row("p99 of GET", "s", [percentile(self._latencies["GET"], 99)], 1),
-            Row("p99 of /readyz", "s", [percentile(self._latencies["/readyz"], 99)], 1),
+            Row("of the best rate", "%", [100 * self.rate / best_rate], better="more"),
+            Row("finished at the last write", "%", [finished], better="more"),
+            Row("p99 until finished", "s", [percentile(delays, 99)]),
+            Row("p99 of GET", "s", [percentile(self._latencies["GET"], 99)]),
+            Row("p99 of /readyz", "s", [percentile(self._latencies["/readyz"], 99)]),
             Row("growth in the second half", "MB", [max(self._memory) - max(self._memory[: half + 1])]),
         ]
 
@@ -210,6 +210,4 @@ def measure(report: Report, name: str, transport: str, options: Namespace) -> No
     report.progress(f"{title}: at {options.write_times * best:,.0f} writes per second")
     trial = run_as_kube_up(run_trial(transport, load, writes, writes, options.write_times * best))
     for row in trial.build_rows(best):
-        report.row(
-            f"{title}: {row.name}", row.unit, bar=row.bar, better=row.better, chart=row.name
-        ).samples += row.samples
+        report.row(f"{title}: {row.name}", row.unit, better=row.better, chart=row.name).samples += row.samples

@@ -134,20 +134,20 @@ def overload(report: Report, load: str, target: Target, admin: Endpoint, options
     if changed := len(readiness(admin).items() - ready.items()):
         raise BenchmarkError(f"{changed} nodes were NotReady at some time")
     possible = capacity * options.seconds
-    for what, value, unit, bar, better in (
-        ("capacity", capacity, "1/s", None, "more"),
-        ("sent", flood.statuses.total() / possible, "times the capacity", None, "more"),
-        ("served", flood.statuses[200] / possible, "times the capacity", None, "more"),
-        ("answered with 429", 100 * flood.statuses[429] / flood.statuses.total(), "%", None, "less"),
-        ("memory before", memory[0], "MB", None, "less"),
-        ("most memory in the first half", max(memory[:6]), "MB", None, "less"),
-        ("most memory in the second half", max(memory[6:]), "MB", None, "less"),
-        ("longest time without a node's heartbeat", gap, "s", 50, "less"),
-        ("backlog", backlog, "s", 1, "less"),
-        ("a request a second later", afterwards.milliseconds(50), "ms", None, "less"),
+    for what, value, unit, better in (
+        ("capacity", capacity, "1/s", "more"),
+        ("sent", flood.statuses.total() / possible, "times the capacity", "more"),
+        ("served", flood.statuses[200] / possible, "times the capacity", "more"),
+        ("answered with 429", 100 * flood.statuses[429] / flood.statuses.total(), "%", "less"),
+        ("memory before", memory[0], "MB", "less"),
+        ("most memory in the first half", max(memory[:6]), "MB", "less"),
+        ("most memory in the second half", max(memory[6:]), "MB", "less"),
+        ("longest time without a node's heartbeat", gap, "s", "less"),
+        ("backlog", backlog, "s", "less"),
+        ("a request a second later", afterwards.milliseconds(50), "ms", "less"),
     ):
         chart = "Memory" if unit == "MB" else what.capitalize()
-        report.row(f"{load}: {what}", unit, bar=bar, better=better, chart=chart).samples.append(value)
+        report.row(f"{load}: {what}", unit, better=better, chart=chart).samples.append(value)
     report.timeline(f"Memory, {load}", "MB", options.seconds / 10, {"resident set": memory[1:]})
 
 
@@ -180,7 +180,7 @@ def stalled_watcher(report: Report, target: Target, options: Namespace) -> None:
         without, beside = (percentile(latencies[side], rank) * 1e3 for side in (False, True))
         report.row(name, "ms", chart="Watchers").samples.append(without)
         report.row(f"{name}, beside a stalled one", "ms", chart="Watchers", side=1).samples.append(beside)
-        report.row(f"{name}, ratio", "times", bar=1.1).samples.append(beside / without)
+        report.row(f"{name}, ratio", "times").samples.append(beside / without)
 
 
 def run(report: Report, options: Namespace) -> None:

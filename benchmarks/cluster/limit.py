@@ -26,6 +26,8 @@ PODS_IN_NAMESPACE = 3000
 """Kubernetes' limit."""
 CONNECTIONS = 64
 GETS_PER_SECOND = 20
+OBJECTIVES = {"p99 of creates": 1, "p99 of GETs": 1, "p99 of pod start": 5, "NotReady at some time": 0}
+"""The highest value of each row that meets Kubernetes' objectives."""
 MAX_RUNS = 5
 RATE_STEP = 0.8
 PERIOD = 5.0
@@ -175,7 +177,7 @@ def readiness(endpoint: Endpoint) -> dict[str, str]:
 def measure(
     report: Report, name: str, size: tuple[int, int], rate: float | None, profile: str | None
 ) -> tuple[list[Row], Sample]:
-    """Runs one cluster of this many nodes and pods. The rows that have a ``bar`` are the objectives."""
+    """Runs one cluster of this many nodes and pods."""
     nodes, pods = size
     report.progress(f"{name}: starting the nodes")
     with programs() as cluster, Generator() as generator:
@@ -200,10 +202,10 @@ def measure(
     rows = [
         Row("memory without pods", "MB", [empty], chart="Memory"),
         Row("peak of memory", "MB", [peak], chart="Memory"),
-        Row("p99 of creates", "s", [percentile(load.creates, 99)], 1, chart="Latency"),
-        Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], 1, chart="Latency"),
-        Row("p99 of pod start", "s", [percentile(load.starts(), 99)], 5, chart="Latency"),
-        Row("NotReady at some time", "nodes", [changed], 0, chart="Nodes that were NotReady"),
+        Row("p99 of creates", "s", [percentile(load.creates, 99)], chart="Latency"),
+        Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], chart="Latency"),
+        Row("p99 of pod start", "s", [percentile(load.starts(), 99)], chart="Latency"),
+        Row("NotReady at some time", "nodes", [changed], chart="Nodes that were NotReady"),
         Row("pods started", "1/s", [sample.rate], better="more"),
         Row("processor time for each pod", "ms", [used / pods * 1e3], chart="Processor time for each pod"),
         Row("memory for each pod", "KB", [(peak - empty) * 1024 / pods], chart="Memory for each pod"),
@@ -220,7 +222,7 @@ def find_highest_rate(report: Report, name: str, size: tuple[int, int], options:
         missed = [
             f"{row.name} is {with_unit(row.median, row.unit)}"
             for row in rows
-            if row.bar is not None and row.median > row.bar
+            if row.median > OBJECTIVES.get(row.name, inf)
         ]
         if missed:
             report.note(f"{title} misses the objectives: {', '.join(missed)}.")
@@ -230,9 +232,7 @@ def find_highest_rate(report: Report, name: str, size: tuple[int, int], options:
     else:
         raise BenchmarkError(f"no rate met the objectives; in the last run, {title}, {', '.join(missed)}")
     for row in rows:
-        report.row(
-            f"{name}: {row.name}", row.unit, bar=row.bar, better=row.better, chart=row.chart
-        ).samples = row.samples
+        report.row(f"{name}: {row.name}", row.unit, better=row.better, chart=row.chart).samples = row.samples
     sample.add_costs_to(report, name)
     return [*rows, Row("the load generator", "% of a core", [100 * sample.generator])]
 
@@ -244,7 +244,7 @@ def run(report: Report, options: Namespace) -> None:
         nodes, pods = (max(1, round(each * fraction)) for each in (options.nodes, options.pods))
         name = f"{nodes:,} nodes, {pods:,} pods"
         columns[name] = find_highest_rate(report, name, (nodes, pods), options)
-    report.result.summary = [["", *columns, "Target"]] + [
-        [rows[-1].name, *(with_unit(row.median, row.unit) for row in rows), rows[-1].target]
+    report.result.summary = [["", *columns]] + [
+        [rows[-1].name, *(with_unit(row.median, row.unit) for row in rows)]
         for rows in zip(*columns.values(), strict=True)
     ]

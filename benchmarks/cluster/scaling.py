@@ -21,7 +21,6 @@ NAMESPACE = "bench"
 WRITERS = 8
 WARM_UP_UNITS = 4
 PODS_PER_NODE = 100
-MAX_RATIO = 1.5
 MAX_SETTLE_SECONDS = 120
 KINDS_WITH_POD = {
     "Pod",
@@ -110,10 +109,8 @@ async def measure(
 
 def run(report: Report, options: Namespace) -> None:
     nodes = max(50, options.many // PODS_PER_NODE + 1)
+    counts = options.few, options.many
     for kind in options.kinds:
-        # Each quota is checked against all others, which would take far longer than the rest of the run.
-        divisor = 10 if kind == "ResourceQuota" else 1
-        counts = [max(1, each // divisor) for each in (options.few, options.many)]
         for _ in report.runs(options.runs, kind):
             few, many = (run_as_kube_up(measure(Cluster(nodes=nodes), kind, count)) for count in counts)
             for phase in few:
@@ -122,5 +119,6 @@ def run(report: Report, options: Namespace) -> None:
                         f"{kind}: {phase} one of {count:,}", "ms", chart=phase.capitalize(), side=side
                     )
                     row.samples.append(costs[phase] * 1e3)
-                ratio = report.row(f"{kind}: {phase}, ratio", "times", bar=MAX_RATIO, chart="Ratios")
+                ratio = report.row(f"{kind}: {phase}, ratio", "times", chart="Ratios")
                 ratio.samples.append(many[phase] / few[phase])
+                report.progress(f"{kind}: {phase}, {few[phase] * 1e3:.2f} and {many[phase] * 1e3:.2f} ms")
