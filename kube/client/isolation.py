@@ -57,9 +57,8 @@ class CopyingTransport:
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         try:
-            request = _copy_request(
-                request
-            )  # before waiting, because the caller may change the object meanwhile
+            # Copy before waiting, because the caller may change the object meanwhile.
+            request = _copy_request(request)
         finally:
             is_write = request.verb not in ("get", "list")
             await admit_request(self, request.resource.plural, request.subresource, is_write=is_write)

@@ -6,7 +6,7 @@ from typing import Final
 
 MAX_REQUESTS: Final = 96
 MAX_SIMILAR_REQUESTS: Final = 32
-"""The limit for one verb and resource. It leaves room for other requests, such as the renewal of a Lease."""
+"""The limit for one verb and resource. It leaves room for other requests."""
 RESERVE: Final = MAX_SIMILAR_REQUESTS
 STALL_SECONDS: Final = 1.0
 

@@ -127,6 +127,8 @@ class HTTPTransport:
         self._watches = TaskOwner("watches")
         self._is_closed = False
         self._limiter = RequestLimiter(MAX_REQUESTS)
+        self._lease_limiter = RequestLimiter(MAX_SIMILAR_REQUESTS)
+        """Leases have their own limit, because a busy server delays other writes longer than a leader can wait."""
         self._limiters_by_kind: WeakValueDictionary[tuple[str, ...], RequestLimiter] = WeakValueDictionary()
         self._streams: dict[_WatchStream, None] = {}
         self._log = get_logger(__name__).bind(server=connection.server)
@@ -229,7 +231,8 @@ class HTTPTransport:
         """Waits until another request of this kind may be sent. Raises ClientClosedError."""
         was_closed = self._is_closed
         similar = self._limiters_by_kind.setdefault(kind, RequestLimiter(MAX_SIMILAR_REQUESTS))
-        async with similar, self._limiter:
+        total = self._lease_limiter if "leases" in kind else self._limiter
+        async with similar, total:
             # Starting the other calls of a large gather can take so long that a new connection would time out.
             await asyncio.sleep(0)
             if self._is_closed and not was_closed:

@@ -15,6 +15,7 @@ from msgspec.json import decode
 from msgspec.structs import replace
 
 from kube.api.resources import ObjectHandler
+from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ConfigMap, Namespace, Pod, PodStatus
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
@@ -574,3 +575,10 @@ async def test_many_calls_share_few_connections_which_watches_do_not_use_up(worl
             await watches.enter_async_context(client.watch(ConfigMap, timeout_seconds=600))
         await asyncio.gather(*(client.create(pod(f"p{number}")) for number in range(100)))
     assert len(opened) == 5 + 4
+
+
+async def test_a_lease_does_not_wait_behind_other_requests(world, monkeypatch):
+    monkeypatch.setattr(limiter, "STALL_SECONDS", 3600)
+    monkeypatch.setattr("kube.client.http.transport.MAX_REQUESTS", 0)
+    async with asyncio.timeout(30):
+        await world.client().create(Lease(metadata=ObjectMeta(name="leader", namespace="default")))
