@@ -111,8 +111,7 @@ class Trial:
             "/readyz": partial(self._clients.bystander.transport.get_raw, "/readyz"),
             "Lease": lambda: client.patch(lease, {"spec": {"leaseTransitions": len(self._memory)}}),
         }
-        for call in probes.values():
-            await call()
+        await asyncio.gather(*(call() for call in probes.values()))  # opens a connection for each
         ready = await self._read_node_readiness()
         unfinished = asyncio.Semaphore(window)
         # With a timeout, the client does not hide the end of a watch by resuming it.

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.checkpoints import QUEUE, checkpoint
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process import descriptors
@@ -46,6 +46,7 @@ _PLAIN_HTTP_RESPONSE: Final = (
 )
 """The response of Go's server."""
 _ACCEPTS_PER_ITERATION: Final = 32
+_HANDSHAKE_COST_MICROSECONDS: Final = 1000
 _PEEK_INTERVAL_SECONDS: Final = 0.005
 
 log = get_logger(__name__)
@@ -202,6 +203,9 @@ class ConnectionAcceptor:
     ) -> None:
         loop = asyncio.get_running_loop()
         is_answered = bool(self._options) and await self._answer_plain_http(connected)
+        if self._options and not is_answered:
+            await checkpoint(_HANDSHAKE_COST_MICROSECONDS, "handshakes")
+            QUEUE.set("requests")  # the connection's tasks inherit this context
         listener.accepted.pop(connected, None)
         if is_answered:
             connected.close()

@@ -12,7 +12,7 @@ import pytest
 
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.acceptor import ConnectionAcceptor
+from kube.base.acceptor import ConnectionAcceptor, _AlertingContext
 from kube.base.chance import SeededRandom
 from kube.base.process.descriptors import are_file_descriptors_scarce
 
@@ -297,3 +297,19 @@ async def test_a_refused_handshake_gets_an_alert():
     await writer.wait_closed()
     await acceptor.aclose()
     assert response[:1] == b"\x15"
+
+
+async def test_a_burst_of_handshakes_is_spread_over_iterations_of_the_loop(monkeypatch):
+    begun = []
+    wrap = _AlertingContext.wrap_bio
+    monkeypatch.setattr(
+        _AlertingContext, "wrap_bio", lambda *args, **options: begun.append(1) or wrap(*args, **options)
+    )
+    async with Listening(True) as listening:
+        with contextlib.ExitStack() as clients:
+            for _ in range(CLIENTS):
+                client = clients.enter_context(socket.create_connection(("127.0.0.1", listening.port)))
+                client.send(b"\x16\x03\x01")  # the start of a TLS record
+            while (before := len(begun)) < CLIENTS:
+                await asyncio.sleep(0)
+                assert len(begun) - before <= 8

@@ -22,12 +22,22 @@ from kube.base.concurrency.cost import SLICE, items_per_time_slice
 T = TypeVar("T")
 
 Queue = Literal[
-    "heartbeats", "watches", "requests", "informers", "controllers", "scheduler", "pods", "events", "writes"
+    "heartbeats",
+    "handshakes",
+    "watches",
+    "requests",
+    "informers",
+    "controllers",
+    "scheduler",
+    "pods",
+    "events",
+    "writes",
 ]
 """The kinds of work. "writes" are clients' writes that have not begun, and "requests" is all other work on requests."""
 
 _THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
     "heartbeats": ("writes",),
+    "handshakes": ("writes",),
     "watches": ("writes",),
     "informers": ("writes",),
     "controllers": ("writes",),
@@ -143,7 +153,7 @@ class _EventLoopTimeSlice:
             self.pause = 0
         if not self.throttled:
             # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
-            self._wake(self.entered + self.entered // 2 + _SHORT_QUEUE_LENGTH)
+            self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
         elif not self.pause:
             self._wake(1)
         self.entered = 0
