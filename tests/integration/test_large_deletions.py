@@ -7,8 +7,10 @@ from itertools import pairwise
 import pytest
 
 from kube.api.types.core_v1 import ConfigMap, Container, Namespace, Pod, PodSpec
+from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.backend.writes import WriteHandler
 from kube.base.clock import LoopClock
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.concurrency.cost import SLICE
@@ -71,3 +73,27 @@ def test_pending_pods_in_a_deleted_namespace_are_no_errors(caplog):
 
     run(main())
     assert [each.getMessage() for each in caplog.records if each.levelno >= logging.WARNING] == []
+
+
+@pytest.mark.parametrize("is_denied", [False, True], ids=["whole", "up to a denied object"])
+def test_a_large_collection_is_deleted_in_fewer_iterations_than_it_has_objects(is_denied, monkeypatch):
+    delete = WriteHandler._delete_object
+
+    async def deny_one(self, store, ctx, *args, **options):
+        if is_denied and ctx.name == "a100":
+            raise ApiError(403, "Forbidden", "denied")
+        return await delete(self, store, ctx, *args, **options)
+
+    async def main() -> None:
+        async with Cluster(nodes=0, seed=1, clock=LoopClock(1_700_000_000.0)) as cluster:
+            client = cluster.client
+            for number in range(300):
+                await client.create(ConfigMap(metadata=ObjectMeta(name=f"a{number:03}", labels={"a": "b"})))
+            deletion = asyncio.create_task(client.delete_collection(ConfigMap, label_selector="a"))
+            for _ in range(300):
+                await asyncio.sleep(0)
+            assert isinstance(deletion.exception(), ApiError) == is_denied
+            assert len(await client.list(ConfigMap, label_selector="a")) == (200 if is_denied else 0)
+
+    monkeypatch.setattr(WriteHandler, "_delete_object", deny_one)
+    run(main())

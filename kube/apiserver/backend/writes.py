@@ -5,13 +5,23 @@ Each step is a direct call into admission, the registry or storage. Potentially 
 pkg/registry/generic/registry.
 """
 
+import asyncio
+from collections import deque
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from kube.api.types.autoscaling_v1 import Scale
 from kube.apimachinery import field
-from kube.apimachinery.errors import ApiError, forbidden, invalid, is_already_exists, is_not_found
+from kube.apimachinery.errors import (
+    ApiError,
+    forbidden,
+    ignoring_errors,
+    invalid,
+    is_already_exists,
+    is_not_found,
+)
 from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.admission.chain import AdmissionChain
@@ -35,12 +45,16 @@ from kube.apiserver.registry.rest import (
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
-from kube.apiserver.storage.interface import OptimisticKeyUpdate
+from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVersion
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.offload import offload
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
 """The maximum number of names to try if the names generated from metadata.generateName are already taken."""
+MAX_DELETE_WORKERS: Final = 32
+OBJECTS_PER_DELETE_WORKER: Final = 32
+"""A large collection is deleted concurrently, so that the store commits many deletions at once."""
 
 
 class WriteHandler:
@@ -159,7 +173,7 @@ class WriteHandler:
         return result if is_gone or options.orphan_dependents is not False else replace(result, accepted=True)
 
     async def delete_collection(self, target: ServedResourceContext, ctx: Context) -> Result:
-        """Deletes the matching objects sequentially and returns them as a list."""
+        """Deletes the matching objects and returns them as a list."""
         options, store = _effective_delete_options(ctx), target.rest
         if options.ignore_store_read_error_with_cluster_breaking_potential:
             why = "is not allowed with DELETECOLLECTION, try again after removing the option"
@@ -170,15 +184,30 @@ class WriteHandler:
             assert isinstance(store, ForwardingDeleter)
             return await store.delete_collection(ctx)
         listed = await store.list_for_deletion(ctx, options, list_options)
-        for entry in listed.entries:
-            meta = entry.object.metadata
-            one = replace(ctx, namespace=meta.namespace, name=meta.name)
-            try:
-                await self._delete_object(store, one, options, admitted_as=replace(one, name=""))
-            except ApiError as error:
-                if not is_not_found(error):
-                    raise
+        await self._delete_objects(store, ctx, options, listed.entries)
         return listed
+
+    async def _delete_objects(
+        self, store: Store, ctx: Context, options: DeleteOptions, entries: Sequence[StoredObjectVersion]
+    ) -> None:
+        """Starts the deletions in order, and starts no more after one has failed."""
+        pending = deque(entry.object.metadata for entry in entries)
+
+        async def run_worker() -> None:
+            try:
+                while pending:
+                    meta = pending.popleft()
+                    one = replace(ctx, namespace=meta.namespace, name=meta.name)
+                    with ignoring_errors(is_not_found):
+                        await self._delete_object(store, one, options, admitted_as=replace(one, name=""))
+                    await checkpoint()
+            finally:
+                pending.clear()
+
+        count = min(MAX_DELETE_WORKERS, 1 + len(pending) // OBJECTS_PER_DELETE_WORKER)
+        for error in await asyncio.gather(*(run_worker() for _ in range(count)), return_exceptions=True):
+            if error is not None:
+                raise error
 
     async def _delete_object(
         self, store: Store, ctx: Context, options: DeleteOptions, *, admitted_as: Context
