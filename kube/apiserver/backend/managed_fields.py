@@ -161,8 +161,11 @@ class ManagedFieldsTracker:
         if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
         # Ownership depends on which fields are set, not on their values.
-        for other, entries in self._recently_created:
+        recent = self._recently_created
+        for index, (other, entries) in enumerate(recent):
             if self._objects.replaced_fields_finder(other, new) is not None:
+                if index:  # similar objects come in bursts
+                    self._recently_created = (recent[index], *recent[:index], *recent[index + 1 :])
                 return entries
         data = encode(_without_system_fields(new))
         entries = self._cached_entries_for_content(data)
