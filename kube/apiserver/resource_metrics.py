@@ -125,11 +125,14 @@ class SummaryFetcher:
         self._remote = remote
         self._request_slots = asyncio.Semaphore(_MAX_REMOTE_REQUESTS)
 
-    async def fetch_summaries(self, nodes: Iterable[str]) -> dict[str, KubeletStatsSummary]:
-        """Returns the summaries by node name, omitting nodes whose summary is unavailable."""
+    async def fetch_summaries(self, nodes: Mapping[str, Sequence[str]]) -> dict[str, KubeletStatsSummary]:
+        """Returns the summaries by node name, omitting nodes whose summary is unavailable.
+
+        ``nodes`` has the ``namespace/name`` of the pods to measure on each node, or none for the whole node.
+        """
         found: dict[str, KubeletStatsSummary | None] = {}
         others = []
-        for name in nodes:
+        for name, pods in nodes.items():
             await checkpoint()
             kubelet = self._find_kubelet(name)
             if kubelet is None:
@@ -137,7 +140,7 @@ class SummaryFetcher:
                 continue
             try:
                 page = await kubelet.get_endpoint_content(
-                    _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",)}
+                    _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",), "pod": pods}
                 )
             except (RuntimeServiceError, ApiError):
                 continue
@@ -179,7 +182,7 @@ class NodeMetricsRest:
         )
 
     async def _collect_metrics(self, nodes: Sequence[Node], ctx: Context) -> Sequence[Any]:
-        reports = await self._reports.fetch_summaries([node.metadata.name for node in nodes])
+        reports = await self._reports.fetch_summaries({node.metadata.name: () for node in nodes})
         found = []
         for node in nodes:
             summary = reports.get(node.metadata.name)
@@ -208,13 +211,22 @@ class PodMetricsRest:
         return _to_object_result(found, "podmetrics", f"{ctx.namespace}/{ctx.name}")
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
-        pods = _filter_by_selection(await self._pods.list(ctx.namespace), options.selection)
-        return _to_list_result(await self._collect_metrics(pods, ctx))
+        selection = options.selection
+        if ctx.namespace and selection.labels:  # as in the query of each autoscaler
+            values = _label_index_values(ctx.namespace, selection.labels)
+            pods = await self._pods.list_by_index(_index_by_label, *values)
+        else:
+            pods = await self._pods.list(ctx.namespace)
+        return _to_list_result(await self._collect_metrics(_filter_by_selection(pods, selection), ctx))
 
     async def _collect_metrics(self, pods: Sequence[Pod], ctx: Context) -> Sequence[Any]:
-        reports = await self._reports.fetch_summaries(
-            dict.fromkeys([pod.spec.node_name for pod in pods if pod.spec.node_name])
-        )
+        pods_by_node: dict[str, list[str]] = {}
+        for pod in pods:
+            if pod.spec.node_name:
+                pods_by_node.setdefault(pod.spec.node_name, []).append(
+                    f"{pod.metadata.namespace}/{pod.metadata.name}"
+                )
+        reports = await self._reports.fetch_summaries(pods_by_node)
         known = {
             (each.pod_ref.namespace, each.pod_ref.name): each.containers
             for summary in reports.values()
@@ -226,6 +238,14 @@ class PodMetricsRest:
             if (containers := known.get((pod.metadata.namespace, pod.metadata.name)))
             and (metrics := _build_pod_metrics(pod, containers, ctx)) is not None
         ]
+
+
+def _label_index_values(namespace: str, labels: Iterable[tuple[str, str]]) -> list[str]:
+    return [f"{namespace},{key}={value}" for key, value in labels]
+
+
+def _index_by_label(pod: Pod) -> list[str]:
+    return _label_index_values(pod.metadata.namespace, pod.metadata.labels.items())
 
 
 def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context) -> Any:

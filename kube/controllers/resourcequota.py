@@ -28,9 +28,11 @@ from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import (
     amounts_to_quantities,
     compute_object_quota_usage,
+    index_quota_by_resource,
     is_resource_claim,
     matching_quota_names,
     pod_usage,
+    quota_index_value,
     quota_release_time,
     spec_quantities_by_quota_name,
 )
@@ -53,6 +55,7 @@ _DEADLINE_MARGIN_SECONDS: Final = 0.1
 """Extra seconds to wait, to be sure that a deadline has passed."""
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 _DEVICE_CLASS_RESOURCE: Final = ("resource.k8s.io", "deviceclasses")
+_BY_RESOURCE: Final = "resourcequota/resource"
 REQUIRED_VERBS: Final = {"create", "delete", "list", "watch"}
 
 
@@ -106,7 +109,7 @@ class ResourceQuotaController:
         ]
         for watch in classes:
             self._classes = self._listers.lister(watch.kind)
-        return (Watch(ResourceQuota, own_key), *classes, *others)
+        return (Watch(ResourceQuota, own_key, {_BY_RESOURCE: index_quota_by_resource}), *classes, *others)
 
     def watch_of(self, resource: Resource) -> Watch[Any] | None:
         if not can_be_limited_by_quota(resource):
@@ -127,7 +130,7 @@ class ResourceQuotaController:
             if new is not None and self._idle_quotas:
                 self._schedule_recount_after_add(resource, new)
             return ()
-        quotas = self._quotas.list(namespace=old.metadata.namespace)
+        quotas = self._find_quotas(resource, old.metadata.namespace)
         for quota in quotas:
             self._recount_when_grace_period_ends(quota, new)
         return [
@@ -136,11 +139,17 @@ class ResourceQuotaController:
             if self._record_released_usage(quota, resource, old, new)
         ]
 
+    def _find_quotas(self, resource: Resource, namespace: str) -> Sequence[ResourceQuota]:
+        """Returns the quotas that may limit the resource."""
+        if not self._quotas.objects_in_namespace(namespace):
+            return ()
+        return self._quotas.by_index(_BY_RESOURCE, quota_index_value(namespace, resource))
+
     def _schedule_recount_after_add(self, resource: Resource, new: HasMetadata) -> None:
         """Schedules a recount of quota usage after an object is added. The previous count may have missed the
         object, because it was not cached yet.
         """
-        for quota in self._quotas.list(namespace=new.metadata.namespace):
+        for quota in self._find_quotas(resource, new.metadata.namespace):
             key = meta_namespace_key(quota)
             if key in self._idle_quotas and matching_quota_names(
                 resource, quota.spec.hard, self._get_extended_resources(resource)

@@ -11,6 +11,7 @@ from kube.apimachinery.errors import ApiError, is_not_found, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.messages import HttpResponse
 from kube.apiserver.resource_metrics import SummaryFetcher, usage_sample_from_stats
+from kube.kubelet.stats.usage import UsageCollector
 
 START, LATER = "2027-01-15T08:00:00Z", "2027-01-15T08:00:20Z"
 
@@ -43,7 +44,9 @@ class Remote:
 )
 async def test_kubelets_of_other_processes_are_asked(cpu, cores, window):
     remote = Remote(a=HttpResponse(200, report(**cpu)), b=HttpResponse(500, b"no"), c=HttpResponse(200, b"{"))
-    found = await SummaryFetcher(lambda _: None, lambda: remote).fetch_summaries(["a", "b", "c", "gone"])
+    found = await SummaryFetcher(lambda _: None, lambda: remote).fetch_summaries(
+        dict.fromkeys(["a", "b", "c", "gone"], ())
+    )
     assert list(found) == ["a"]
     measurement = usage_sample_from_stats(found["a"].node)
     assert (measurement.usage, measurement.window) == ({"cpu": cores, "memory": "64Mi"}, window)
@@ -69,3 +72,32 @@ async def test_pods_and_nodes_of_a_cluster():
         with pytest.raises(ApiError) as caught:
             await reader.get(POD_METRICS, "c", namespace="default")
         assert is_not_found(caught.value)
+
+
+async def test_a_selector_follows_changed_labels_and_measures_only_its_pods(monkeypatch):
+    measured = []
+    add_rates = UsageCollector._add_cpu_rates_and_pod_totals
+    monkeypatch.setattr(
+        UsageCollector,
+        "_add_cpu_rates_and_pod_totals",
+        lambda *args: measured.append(args) or add_rates(*args),
+    )
+    async with Cluster(nodes=1, seed=1) as cluster:
+
+        async def select(selector: str) -> list[str]:
+            found = await cluster.reader.list(POD_METRICS, namespace="default", label_selector=selector)
+            return [each.metadata.name for each in found.items]
+
+        spec = PodSpec(containers=(Container(name="main", image="nginx"),))
+        for name in "cba":
+            metadata = ObjectMeta(name=name, labels={"app": name, "tier": "web"})
+            await cluster.client.create(Pod(metadata=metadata, spec=spec))
+            await cluster.client.wait_for(Pod, name)
+        assert await select("tier=web,app=b") == ["b"]
+        assert len(measured) == 1
+        await cluster.client.patch(Pod, "a", {"metadata": {"labels": {"app": "b"}}})
+        assert await select("app=b") == ["a", "b"]
+        assert await select("app=a") == []
+        assert await select("tier=web,app!=b") == ["c"]
+        await cluster.client.delete(Pod, "b", grace_period_seconds=0)
+        assert await select("app=b") == ["a"]

@@ -55,6 +55,13 @@ _LEGACY_OBJECT_COUNT_RESOURCES: Final = frozenset(
         "persistentvolumeclaims",
     )
 )
+_RESOURCES_WITH_AMOUNTS: Final = (
+    "pods",
+    "services",
+    "persistentvolumeclaims",
+    "resourceclaims.resource.k8s.io",
+)
+"""The resources of which a quota can limit more than the number of objects."""
 _CLASS_SUFFIX: Final = ".storageclass.storage.k8s.io/"
 
 
@@ -177,6 +184,21 @@ def amounts_to_quantities(values: Amounts, like: Mapping[str, Quantity]) -> dict
         name: from_nano(value, quantity_format(like[name]) if name in like else QuantityFormat.DECIMAL_SI)
         for name, value in values.items()
     }
+
+
+def index_quota_by_resource(quota: v1.ResourceQuota) -> list[str]:
+    """Returns the ``quota_index_value`` of every resource that the quota may limit."""
+    resources: set[str] = set()
+    for name in (*quota.spec.hard, *quota.status.hard):
+        if name.startswith("count/") or name in _LEGACY_OBJECT_COUNT_RESOURCES:
+            resources.add(name.removeprefix("count/"))
+        else:
+            resources.update(_RESOURCES_WITH_AMOUNTS)
+    return [f"{quota.metadata.namespace}/{resource}" for resource in sorted(resources)]
+
+
+def quota_index_value(namespace: str, resource: Resource) -> str:
+    return f"{namespace}/{resource.group_resource}"
 
 
 def matching_quota_names(

@@ -76,6 +76,7 @@ class VersionConvertingStorage:
         self._convert = convert
         self._tasks = tasks
         self.start = inner.start
+        self.get_cache_index = inner.get_cache_index
         self.delete_corrupt = inner.delete_corrupt
 
     @property

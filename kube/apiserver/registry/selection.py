@@ -103,7 +103,11 @@ class SelectorCompiler:
         if not (name or label_selector or field_selector):
             return Selection(namespace=namespace) if namespace else EVERYTHING
         terms = self._parse_field_terms(name, field_selector)
-        by_label = self._compile_label_filter(label_selector)
+        try:
+            selector = labels.parse_label_selector(label_selector)
+        except labels.SelectorError as error:
+            raise bad_request(str(error)) from None
+        by_label = self._compile_label_filter(selector)
         namespace, name, terms = self._extract_namespace_and_name(namespace, terms)
         index: tuple[str, str] | None = None
         rest = terms
@@ -119,6 +123,11 @@ class SelectorCompiler:
             matches=matches,
             index=index,
             residual=self._combine_filters(by_label, rest) if index else matches,
+            labels=tuple(
+                (term.key, term.values[0])
+                for term in selector.requirements
+                if term.operator in (labels.EQUALS, labels.DOUBLE_EQUALS)
+            ),
             work=1 + size // _CHARS_PER_FILTER,
         )
 
@@ -137,11 +146,7 @@ class SelectorCompiler:
             raise bad_request("field-selector metadata.name doesn't match requested name")
         return (*selector.requirements, fields.FieldRequirement(_NAME, True, name))
 
-    def _compile_label_filter(self, text: str) -> Filter | None:
-        try:
-            selector = labels.parse_label_selector(text)
-        except labels.SelectorError as error:
-            raise bad_request(str(error)) from None
+    def _compile_label_filter(self, selector: labels.Selector) -> Filter | None:
         if selector.empty:
             return None
         matches = selector.matches

@@ -77,6 +77,7 @@ class Cacher:
         self.start = self._follower.start
         self.presence = self._follower.presence
         self.get_cached_entry = self._cache.get
+        self.get_cache_index = self._cache.get_index
         self.memoized_results = self._cache.memo
         self.create = storage.create
         self.begin_update = storage.begin_update

@@ -6,7 +6,7 @@ share.
 """
 
 import re
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, Protocol, Self, TypeVar
 
 import msgspec
@@ -174,6 +174,12 @@ class EventSink(Protocol):
         """Called when the watch ends, with the error that ended it or ``None``. It is not called after ``cancel``."""
 
 
+IndexFunction = Callable[[Any], Iterable[str]]
+"""Returns the distinct values under which an object is indexed."""
+CacheIndex = Mapping[str, Mapping[bytes, "StoredObjectVersion"]]
+"""The entries with each index value, by storage key."""
+
+
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects."""
 
@@ -185,6 +191,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """An indexed condition, such as ("spec.nodeName", "node-1")."""
     residual: Callable[[Any], bool] | None = None
     """Like ``matches``, but without the ``index`` condition."""
+    labels: tuple[tuple[str, str], ...] = ()
+    """Labels that every selected object has. ``matches`` checks them too."""
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
     shard: str = ""
@@ -341,6 +349,10 @@ class Storage(Protocol):
 
     def get_cached_entry(self, key: bytes) -> StoredObjectVersion | None:
         """Returns the watch cache's entry for a key, or None."""
+        ...
+
+    def get_cache_index(self, function: IndexFunction) -> CacheIndex:
+        """Returns an index of the cached entries. It is built on first use, and must be read without yielding."""
         ...
 
     def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]:

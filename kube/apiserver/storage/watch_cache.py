@@ -13,6 +13,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.apiserver.storage.interface import (
+    CacheIndex,
+    IndexFunction,
     Selection,
     StoredEvent,
     StoredObjectVersion,
@@ -161,6 +163,7 @@ class WatchCache:
         """The indexed fields, as pairs of the field's name and a function that reads the field from an object."""
         self._namespaces: dict[bytes, LazySortedEntryMap] = {}
         self._indexes: dict[str, dict[str, LazySortedEntryMap]] = {field: {} for field, _ in self.fields}
+        self._lazy_indexes: dict[IndexFunction, dict[str, dict[bytes, StoredObjectVersion]]] = {}
 
     @property
     def indexed_fields(self) -> Mapping[str, object]:
@@ -188,6 +191,7 @@ class WatchCache:
     def load_initial_entry(self, entry: StoredObjectVersion) -> None:
         """Adds an object from the initial list without recording an event."""
         self.memo.clear()
+        self._lazy_indexes.clear()
         self._store_entry(entry, self.namespace_of(entry.key))
 
     def clear(self) -> None:
@@ -196,6 +200,7 @@ class WatchCache:
         self.revision = self.floor = self.history_bytes = 0
         self._fresh_until = 0.0
         self.history.clear()
+        self._lazy_indexes.clear()
         self._namespaces.clear()
         self._on_emptiness_change()
         for shelves in self._indexes.values():
@@ -245,8 +250,31 @@ class WatchCache:
         if not shelf.by_key:
             del shelves[value]
 
+    def get_index(self, function: IndexFunction) -> CacheIndex:
+        """Returns an index that is built on first use, so that writes pay only for indexes that have readers."""
+        if function not in self._lazy_indexes:
+            self._lazy_indexes[function] = {}
+            for entry in self.entries(b""):
+                self._update_lazy_index(function, None, entry)
+        return self._lazy_indexes[function]
+
+    def _update_lazy_index(
+        self, function: IndexFunction, old: StoredObjectVersion | None, new: StoredObjectVersion | None
+    ) -> None:
+        index = self._lazy_indexes[function]
+        if old is not None:
+            for value in function(old.object):
+                del index[value][old.key]
+                if not index[value]:
+                    del index[value]
+        if new is not None:
+            for value in function(new.object):
+                index.setdefault(value, {})[new.key] = new
+
     def _record_event(self, event: CacheEvent) -> CacheEvent:
         self.memo.clear()
+        for function in self._lazy_indexes:
+            self._update_lazy_index(function, event.prev, event.entry)
         self.changes += 1
         self.history.append(event)
         self.history_bytes += event.size

@@ -55,7 +55,7 @@ def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
         memory=_usage_to_stats_struct(MemoryStats, usage.memory),
     )
     node = add_swap_and_psi(node, usage.swap, usage.pressure, usage.cpu.timestamp)
-    return Summary(node, tuple(_build_pod_stats(pod, stats) for pod, stats in usage.pods))
+    return Summary(node, tuple(build_pod_stats(pod, stats) for pod, stats in usage.pods))
 
 
 def add_swap_and_psi(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
@@ -106,7 +106,7 @@ def build_container_stats(
     )
 
 
-def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
+def build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
     metadata, count = pod.metadata, stats.process_count
     now = 0.0 if stats.cpu is None else stats.cpu.timestamp
     found = PodStats(

@@ -3,7 +3,7 @@
 Semantics: pkg/kubelet/stats/cri_stats_provider.go.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import Final, TypeVar
 
@@ -63,27 +63,30 @@ class UsageCollector:
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
         """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""
+        running = await self.collect_pods(pods)
+        return self._build_node_usage(running, self._node.clock.now())
+
+    async def collect_pods(self, pods: Iterable[Pod]) -> tuple[tuple[Pod, PodSandboxStats], ...]:
+        """Returns the usage of those ``pods`` that are running. Raises RuntimeServiceError or OSError."""
         node = self._node
         found = {each.uid: each for each in await node.runtime.list_pod_sandbox_stats()}
-        now, samples = node.clock.now(), Samples()
+        self._forget_removed_containers(found.values())
+        now = node.clock.now()
         running = [(pod, found[pod.metadata.uid]) for pod in pods if pod.metadata.uid in found]
         if node.declared is not None and (of := node.declared.of) is not None:
             running = [
                 (pod, override_measured_usage(partial(of, pod, node.node), each, self._declared, now))
                 for pod, each in running
             ]
-            self._declared = {each.id: each.cpu for _, pod in running for each in pod.containers if each.cpu}
-        usage = self._build_node_usage(
-            tuple((pod, self._add_cpu_rates_and_pod_totals(stats, samples)) for pod, stats in running),
-            now,
-            samples,
-        )
-        self._samples = samples
-        return usage
+            self._declared |= {each.id: each.cpu for _, pod in running for each in pod.containers if each.cpu}
+        return tuple((pod, self._add_cpu_rates_and_pod_totals(stats)) for pod, stats in running)
 
-    def _build_node_usage(
-        self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, _samples: Samples, /
-    ) -> NodeUsage:
+    def _forget_removed_containers(self, pods: Collection[PodSandboxStats]) -> None:
+        ids = {"", *[pod.id for pod in pods], *[each.id for pod in pods for each in pod.containers]}
+        self._samples = {key: sample for key, sample in self._samples.items() if key in ids}
+        self._declared = {key: sample for key, sample in self._declared.items() if key in ids}
+
+    def _build_node_usage(self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float) -> NodeUsage:
         """Returns a simulated machine's usage: the sum of its pods plus a small idle overhead."""
         memory = sum_usage([_IDLE_MEMORY, *[stats.memory for _, stats in pods]]) or _IDLE_MEMORY
         return NodeUsage(
@@ -103,21 +106,21 @@ class UsageCollector:
         self._simulated = CpuUsage(now, used, cores)
         return self._simulated
 
-    def _add_cpu_rates_and_pod_totals(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
+    def _add_cpu_rates_and_pod_totals(self, stats: PodSandboxStats) -> PodSandboxStats:
         """Adds CPU rates, and pod totals if the runtime measured only the containers."""
         containers = [
-            replace(each, cpu=self._add_cpu_rate(each.id, each.cpu, samples)) if each.cpu else each
+            replace(each, cpu=self._add_cpu_rate(each.id, each.cpu)) if each.cpu else each
             for each in stats.containers
         ]
         cpu = stats.cpu or sum_usage([each.cpu for each in stats.containers])
         return replace(
             stats,
             containers=tuple(containers),
-            cpu=self._add_cpu_rate(stats.id, cpu, samples) if cpu else None,
+            cpu=self._add_cpu_rate(stats.id, cpu) if cpu else None,
             memory=stats.memory or sum_usage([each.memory for each in containers]),
         )
 
-    def _add_cpu_rate(self, key: str, usage: CpuUsage, samples: Samples) -> CpuUsage:
+    def _add_cpu_rate(self, key: str, usage: CpuUsage) -> CpuUsage:
         used = usage.usage_core_nano_seconds
         if usage.usage_nano_cores is not None or used is None:
             return usage
@@ -126,17 +129,15 @@ class UsageCollector:
         if seconds >= (_MIN_FIRST_WINDOW_SECONDS if rate is None else _MIN_CPU_RATE_WINDOW_SECONDS):
             rate = max(int((used - (last.usage_core_nano_seconds or 0)) / seconds), 0)
             last = usage
-        samples[key] = last, rate
+        self._samples[key] = last, rate
         return replace(usage, usage_nano_cores=rate)
 
 
 class HostUsageCollector(UsageCollector):
     """The usage collector for a real node, which measures this host."""
 
-    def _build_node_usage(
-        self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, samples: Samples, /
-    ) -> NodeUsage:
-        cpu = self._add_cpu_rate("", cgroups.cpu_usage("", now), samples)
+    def _build_node_usage(self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float) -> NodeUsage:
+        cpu = self._add_cpu_rate("", cgroups.cpu_usage("", now))
         return NodeUsage(
             cpu, machine.read_memory_usage(now), pods, machine.swap_usage(now), machine.read_pressure_stats()
         )

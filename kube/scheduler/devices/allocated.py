@@ -6,8 +6,8 @@ from msgspec import Struct
 
 from kube.api.types.resource_v1 import AllocationResult, ResourceClaim
 from kube.apimachinery.quantity import parse_quantity
-from kube.scheduler.devices.change_log import ChangeLog
-from kube.scheduler.devices.inventory import DeviceId
+from kube.scheduler.devices.change_log import MAX_ENTRIES, ChangeLog
+from kube.scheduler.devices.inventory import DeviceId, NodeDeviceInventory
 
 
 class _InFlightAllocation(Struct, eq=False):
@@ -105,6 +105,18 @@ class AllocatedDevices:
 
     def is_device_allocated(self, key: DeviceId) -> bool:
         return key in self._owners
+
+    def flag_unallocated_devices(self, inventory: NodeDeviceInventory) -> bytearray:
+        """Returns a flag per device of the inventory, which is 0 if a claim owns it."""
+        since = inventory.unallocated_at
+        if since is None or self.changes.position - since > min(len(inventory.devices), MAX_ENTRIES):
+            inventory.unallocated = bytearray([each.id not in self._owners for each in inventory.devices])
+        else:
+            for changed in self.changes.keys_changed_since(since):
+                for index in inventory.find_affected_device_indexes(changed):
+                    inventory.unallocated[index] = inventory.devices[index].id not in self._owners
+        inventory.unallocated_at = self.changes.position
+        return inventory.unallocated.copy()
 
     def is_device_shared(self, key: DeviceId) -> bool:
         return key in self._shares

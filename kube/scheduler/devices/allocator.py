@@ -153,6 +153,8 @@ class _AllocationSearch:
         known = self._candidates.get(id(request))
         if known is None:
             known = self._candidates[id(request)] = CandidateDevices(len(self._inventory.devices))
+            if not request.has_admin_access:
+                known.open = self._allocated.flag_unallocated_devices(self._inventory)
         constraints = self._choice.constraints_for_request(claim, request)
         for position in self._iter_candidate_device_indexes(known, constraints, start):
             device = self._inventory.devices[position]

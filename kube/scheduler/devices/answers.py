@@ -120,16 +120,20 @@ class AllocationCache:
         known = self._known.get(key)
         if known is None:
             requests = [resolve_requests(claim, class_of) for claim in claims]
-            known = NodeAllocationResults(requests, np.zeros(0, np.int8))
+            known = NodeAllocationResults(requests, np.zeros(self._columns.size, np.int8))
+            known.positions = self._get_log_positions()
         self.invalidate_changed_nodes(known)
         self._known[key] = known
         return known
+
+    def _get_log_positions(self) -> tuple[int, int]:
+        return self._allocator.pools.node_change_log.position, self._allocator.allocated.changes.position
 
     def invalidate_changed_nodes(self, known: NodeAllocationResults) -> None:
         """Invalidates the results for nodes whose devices have changed."""
         pools, allocated = self._allocator.pools, self._allocator.allocated
         nodes, devices = known.positions
-        known.positions = pools.node_change_log.position, allocated.changes.position
+        known.positions = self._get_log_positions()
         if known.positions == (nodes, devices):
             return
         known.states = pad_array_with_zeros(known.states, self._columns.size)

@@ -66,6 +66,9 @@ class NodeDeviceInventory:
         self.pools = sorted(pools, key=lambda pool: (pool.binds_late, pool.id))
         self.devices = [device for pool in self.pools for device in pool.devices]
         self.has_invalid = any(pool.fault == INVALID for pool in self.pools)
+        self.unallocated = bytearray()
+        self.unallocated_at: int | None = None
+        """The position in the log of ``AllocatedDevices`` at which it last updated the ``unallocated`` flags."""
         self._by_id: dict[PoolId, tuple[Pool, int]] = {}
         """Maps each pool ID to the pool and the index of its first device in ``devices``."""
         self._alike: dict[str, Mapping[Any, Sequence[int]]] = {}

@@ -61,10 +61,21 @@ class AllocationPlanner:
         self._answers = answers
         self._claims_by_pod_uid: dict[str, ResourceClaim] = {}
         """The existing extended resource claims, by pod UID."""
-        self.on_classes_changed()
+        self._reload_classes()
 
-    def on_classes_changed(self) -> None:
+    def on_class_changed(self, old: DeviceClass | None, new: DeviceClass | None) -> None:
         self._answers.clear()
+        if any(each.spec.extended_resource_name for each in (old, new) if each is not None):
+            self._reload_classes()  # several classes may compete for the name
+            return
+        if new is not None:
+            self._provided.update(classes_by_resource_name([new]))
+        elif old is not None:
+            for name in classes_by_resource_name([old]):
+                self._provided.pop(name, None)
+        self._columns.structure += 1
+
+    def _reload_classes(self) -> None:
         found = classes_by_resource_name(self._classes)
         if found != self._provided:
             self._provided.clear()

@@ -111,7 +111,7 @@ class DynamicResources(VectorPlugin):
             self._on_claim_changed(old, new)
             self._readiness.on_claim_changed(obj)
         elif isinstance(obj, DeviceClass):
-            self._planner.on_classes_changed()
+            self._planner.on_class_changed(old, new)
         elif isinstance(obj, DeviceTaintRule):
             self._answers.clear()
 

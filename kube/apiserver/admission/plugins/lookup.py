@@ -1,6 +1,6 @@
 """Lets admission plugins read objects from the server's watch caches instead of the store."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError, forbidden, not_found
@@ -8,6 +8,7 @@ from kube.apimachinery.version import GroupResource
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.storage.interface import IndexFunction
 
 Name = tuple[str, str]
 """A resource's API group and plural name."""
@@ -88,6 +89,14 @@ class CachedObjectReader:
             if not found and not self._storage.peek_all():
                 self._memo[""] = found
         return found
+
+    async def list_by_index(self, function: IndexFunction, *values: str) -> Sequence[Any]:
+        """Returns the objects for which ``function`` returns all of ``values``, sorted by namespace and name."""
+        if not self._storage.is_cache_populated:
+            await self._storage.start()
+        index = self._storage.get_cache_index(function)
+        rarest, *others = sorted([index.get(value, {}) for value in values], key=len)
+        return [rarest[key].object for key in sorted(rarest) if all(key in each for each in others)]
 
     def _memoize(self, key: Any, response: Any) -> Any:
         if len(self._memo) >= _MAX_MEMOIZED:

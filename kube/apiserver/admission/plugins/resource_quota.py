@@ -25,9 +25,11 @@ from kube.api.quota.usage import (
     amounts_to_quantities,
     compute_object_quota_usage,
     describe_missing_resources,
+    index_quota_by_resource,
     is_resource_claim,
     matching_quota_names,
     pod_usage,
+    quota_index_value,
     spec_quantities_by_quota_name,
 )
 from kube.api.types.core_v1 import Pod, ResourceQuota
@@ -59,7 +61,9 @@ class ResourceQuotaAdmission:
     async def validate(self, ctx: AdmissionContext) -> None:
         if not ctx.namespace or not _counts_against_quota(ctx):
             return
-        quotas = await self._quotas.list(ctx.namespace)
+        quotas = await self._quotas.list_by_index(
+            index_quota_by_resource, quota_index_value(ctx.namespace, ctx.resource)
+        )
         if not quotas:
             return
         extended = await self._get_extended_resources(ctx) if is_resource_claim(ctx.resource) else UNKNOWN
