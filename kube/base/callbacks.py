@@ -34,6 +34,13 @@ def require_non_async_function(what: str, function: object) -> None:
         raise TypeError(f"{what} is called but not awaited: pass a function without async")
 
 
+def require_plain_callback(what: str, function: object) -> None:
+    """Raises TypeError unless ``function`` is callable and not async."""
+    if not callable(function):
+        raise TypeError(f"{what} must be callable, not {type(function).__name__}")
+    require_non_async_function(what, function)
+
+
 def call_host_function(function: Callable[..., T], *arguments: Any) -> T:
     """Calls a user's function. Raises only an ``Exception``; see ``to_exception``."""
     try:

@@ -1,6 +1,7 @@
 """Interprets the paths that a program passes, as a shell would."""
 
 import os
+import re
 from pathlib import Path
 
 from kube.base.logging import USER, get_logger
@@ -21,4 +22,8 @@ def pin_path(name: str, given: str | os.PathLike[str]) -> Path:
     """Expands a path that is used later, and makes it independent of the working directory. Raises ValueError."""
     if not os.fspath(given):
         raise ValueError(f'{name} is empty: pass a path, such as "." for the current directory')
-    return expand_path(given).absolute()
+    path = expand_path(given).absolute()
+    # A shell would drop the variable, which turns "$STATE/data" into "/data".
+    if (unset := re.search(r"\$\{?([A-Za-z_]\w*)", str(path))) and not path.exists():
+        get_logger(USER).warning(f"{name} is {path}, because the variable {unset[1]} is not set")
+    return path

@@ -24,13 +24,16 @@ async def apply_changed_manifests(client: Client, store: Store, source: Any, *, 
     before = msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
     digests = [_compute_digest(item) for item in items]
     changed = [item for item, digest in zip(items, digests, strict=True) if digest not in before]
+    if not before.issubset(digests):
+        # If this start fails halfway, a rollback must find the earlier manifests changed, and apply them.
+        await store.put(_DIGESTS_KEY, msgspec.json.encode([each for each in digests if each in before]))
     if stored:
         await _apply_with_dependencies(client, changed, items)
     elif has_data:
         await _apply_unless_conflicting(client, items)
     else:
         await client.apply(items)
-    if before != set(digests):
+    if changed:
         await store.put(_DIGESTS_KEY, msgspec.json.encode(digests))
 
 

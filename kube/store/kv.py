@@ -7,7 +7,7 @@ bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 mea
 ``kube.store.errors``.
 """
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from enum import IntEnum
 from typing import Any, Protocol, TypeAlias, runtime_checkable
 
@@ -28,7 +28,10 @@ def prefix_end(prefix: bytes) -> bytes:
     >>> prefix_end(b"/registry/pods/")
     b'/registry/pods0'
     """
-    end = prefix.rstrip(b"\xff")
+    try:
+        end = prefix.rstrip(b"\xff")
+    except (TypeError, AttributeError):
+        raise TypeError(f"prefix must be bytes, not {type(prefix).__name__}") from None
     if not end:
         return ALL_KEYS_END
     return end[:-1] + bytes((end[-1] + 1,))
@@ -430,6 +433,10 @@ class WatchStream(Protocol):
         Raises CompactedError, SlowWatcherError, WatchCanceledError (after ``cancel``) or StoppedError, each
         of which ends the stream. Don't call this on a watch that has a sink.
         """
+        ...
+
+    def __aiter__(self) -> AsyncIterator[WatchBatch]:
+        """Yields the results of ``next``, until the watch is cancelled."""
         ...
 
     def request_progress(self) -> None:

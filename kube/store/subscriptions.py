@@ -3,9 +3,10 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable
+from typing import Self
 
 from kube.base.byte_limit import MAX_BYTES
-from kube.base.callbacks import call_host_function, require_non_async_function, to_exception
+from kube.base.callbacks import call_host_function, require_plain_callback, to_exception
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
@@ -139,8 +140,10 @@ def create_stream(
     """Returns the stream object for a new watch. Without a ``sink`` to receive the events, the stream buffers
     them until they are read.
     """
-    require_non_async_function("the sink of a watch", sink)
-    return (BufferedWatchStream if sink is None else SinkWatchHandle)(subscription, cancelled)
+    if sink is None:
+        return BufferedWatchStream(subscription, cancelled)
+    require_plain_callback("the sink of a watch", sink)
+    return SinkWatchHandle(subscription, cancelled)
 
 
 class SinkWatchHandle:
@@ -152,6 +155,15 @@ class SinkWatchHandle:
 
     async def next(self) -> WatchBatch:
         raise RuntimeError("this watch was created with a sink, which receives its batches")
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> WatchBatch:
+        try:
+            return await self.next()
+        except WatchCanceledError:
+            raise StopAsyncIteration from None
 
     def request_progress(self) -> None:
         self._subscription.request_progress()

@@ -195,3 +195,8 @@ async def test_a_relative_data_directory_survives_a_change_of_directory(home):
 def test_an_empty_data_directory_is_refused():
     with pytest.raises(ValueError, match="data_dir is empty"):
         Cluster(data_dir="")
+
+
+def test_an_unset_variable_in_a_path_is_reported(home, caplog):
+    Cluster(data_dir="$NO_SUCH_VARIABLE/data")
+    assert "the variable NO_SUCH_VARIABLE is not set" in caplog.text

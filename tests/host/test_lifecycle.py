@@ -1,21 +1,23 @@
 """Failures are reported, and stopping and restarting work."""
 
 import asyncio
+import shutil
 import signal
 import subprocess
 import sys
 import zipfile
+from contextlib import aclosing
 from pathlib import Path
 
 import anyio
 import pytest
 
-from kube import Client, Cluster, ImageRule, Informer, open_store
+from kube import ApiError, Client, Cluster, ImageRule, Informer, open_store
 from kube.actors import Actor, ActorFailedError, ActorStoppedError
 from kube.actors.runtime.errors import NameTakenError, UnrecoverableError
 from kube.base.callbacks import call_host_function
 from kube.simulation import LoopClock, run
-from kube.store import StoreError
+from kube.store import StoreError, prefix_end
 from kube.testing import KubeServer
 from tests.host.trial import WEB, assert_healthy, build_pod
 from tests.store.waiting import until
@@ -192,6 +194,111 @@ async def test_a_restart_applies_only_the_manifests_that_have_changed(tmp_path):
     async with Cluster(data_dir=tmp_path, manifests=changed, **BARE) as cluster:
         assert (await cluster.client.get("deployment/web")).spec.replicas == 4
         assert (await cluster.client.get("configmap/settings", namespace="shop")).data == {"a": "two"}
+
+
+async def test_a_rollback_undoes_manifests_that_were_only_partly_applied(tmp_path):
+    frozen = "{apiVersion: v1, kind: ConfigMap, metadata: {name: frozen}, immutable: true, data: {a: one}}"
+    first = [SHOP, SETTINGS, frozen]
+    async with Cluster(data_dir=tmp_path, manifests=first, **BARE):
+        pass
+    with pytest.raises(ApiError, match="immutable"):
+        await Cluster(
+            data_dir=tmp_path, manifests=[each.replace("one", "two") for each in first], **BARE
+        ).start()
+    async with Cluster(data_dir=tmp_path, manifests=first, **BARE) as cluster:
+        assert (await cluster.client.get("configmap/settings", namespace="shop")).data == {"a": "one"}
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows does not delete open files")
+@pytest.mark.parametrize("replicas", [1, 3])
+async def test_no_write_is_acknowledged_after_the_data_directory_was_deleted(replicas, tmp_path):
+    async def write_after_deleting():
+        async with open_store(tmp_path / "data", replicas=replicas) as store:
+            shutil.rmtree(tmp_path / "data")
+            with pytest.raises(StoreError):
+                await store.put(b"key", b"lost")
+
+    with pytest.raises(Exception, match=r"the data directory .* was removed"):
+        await write_after_deleting()
+
+
+def test_waiting_for_a_version_raises_what_stopped_the_informer():
+    async def main():
+        async with (
+            virtual_cluster(**BARE) as cluster,
+            aclosing(Informer(cluster.client, "namespaces")) as informer,
+        ):
+            informer.start()
+            await informer.wait_synced()
+            informer.add_handler(update=lambda old, new: 1 / 0)
+            waiting = asyncio.create_task(informer.wait_reached("1000000"))
+            await cluster.client.patch("namespace", "default", {"metadata": {"labels": {"a": "b"}}})
+            for wait in (waiting, informer.wait_reached("1000000")):
+                with pytest.raises(ZeroDivisionError):
+                    await asyncio.wait_for(wait, 60)
+
+    run(main())
+
+
+async def raise_undecodable_name(pod):
+    raise ValueError("caf\udce9")
+
+
+async def log_undecodable_name(pod):
+    pod.log("caf\udce9")
+
+
+async def cancel_itself(pod):
+    asyncio.current_task().cancel()
+    await asyncio.Event().wait()
+
+
+async def forget_await(pod):
+    return cancel_itself(pod)
+
+
+@pytest.mark.parametrize(
+    ("program", "phase", "logged"),
+    [
+        (raise_undecodable_name, "Failed", r"ValueError: caf\udce9"),
+        (log_undecodable_name, "Succeeded", r"caf\udce9"),
+        (cancel_itself, "Failed", "was cancelled"),
+        (forget_await, "Failed", "never ran: await it"),
+        (lambda pod: None, "Failed", "define it with async def"),
+    ],
+)
+def test_the_log_of_a_pod_says_how_its_coroutine_ended(program, phase, logged):
+    async def main():
+        async with virtual_cluster(programs={"job": program}) as cluster:
+            await cluster.client.create(build_pod("job", "job"))
+            await cluster.client.wait_for("pod", "job", phase)
+            assert logged in await cluster.client.logs("job")
+
+    run(main())
+
+
+async def test_a_watch_of_the_store_can_be_iterated_until_it_is_cancelled():
+    async with open_store() as store:
+        watch = await store.watch(b"key")
+        await store.put(b"key", b"value")
+        values = []
+        async for batch in watch:
+            values += [event.kv.value for event in batch.events]
+            watch.cancel()
+        assert values == [b"value"]
+
+
+async def test_an_argument_of_the_wrong_type_is_named():
+    async with Cluster(**BARE) as cluster:
+        with pytest.raises(TypeError, match="the sink of a watch must be callable, not list"):
+            await cluster.store.watch(b"key", sink=[])
+        with pytest.raises(TypeError, match="factory must be callable, not Prices"):
+            await cluster.system.start(Prices(), name="prices")
+        prices = await cluster.system.start(Prices, name="prices")
+        with pytest.raises(TypeError, match="timeout must be a number of seconds"):
+            await prices.ask("tea", timeout="1s")
+    with pytest.raises(TypeError, match="prefix must be bytes, not str"):
+        prefix_end("key")
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import ActorState, Restart, Strategy
 from kube.actors.runtime.turns import MessageDispatcher
-from kube.base.callbacks import call_host_function, is_host_code, require_non_async_function
+from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
@@ -343,7 +343,7 @@ class Supervisor:
         self, factory: Callable[[], Behavior[Any]], name: str, restart: Restart, mailbox: MailboxSpec | None
     ) -> ActorCell:
         """Add a child without starting it. Raises NameTakenError, and exceptions of the factory."""
-        require_non_async_function("an actor's factory", factory)
+        require_plain_callback("an actor's factory", factory)
         if self._owner.tasks.closed:
             raise ActorStoppedError(self._owner.path)
         if not isinstance(mailbox, MailboxSpec | None):

@@ -61,7 +61,10 @@ class Ref(Generic[M_contra]):
             raise ActorStoppedError(self.path, mailbox.failure)
         loop = asyncio.get_running_loop()
         reply = create_reply(mailbox, loop.create_future())
-        reply.deadline = loop.call_later(timeout, _on_ask_timeout, reply, message, timeout)
+        try:
+            reply.deadline = loop.call_later(timeout, _on_ask_timeout, reply, message, timeout)
+        except TypeError:
+            raise TypeError(f"timeout must be a number of seconds, not {timeout!r}") from None
         try:
             mailbox.force_put(message, reply)
             assert reply.future is not None

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from kube.apimachinery.labels import EQUALS, IN, Selector
-from kube.base.callbacks import call_host_function, is_host_code, require_non_async_function
+from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
 from kube.base.logging import USER, get_logger
 from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
 from kube.client.keys import HasMetadata, Key, meta_namespace_key, object_key
@@ -77,7 +77,7 @@ class Indexer(Lister[T]):
 
         Raises ValueError if the name is already used by a different function.
         """
-        require_non_async_function("an index function", function)
+        require_plain_callback("an index function", function)
         known = self._functions.get(name)
         if known is not None:
             if getattr(known, "unguarded", known) != function:

@@ -118,4 +118,4 @@ class PodProgram:
 
     def log(self, line: str) -> None:
         """Appends a line to the container's log, which ``kubectl logs`` shows."""
-        self._log.write(f"{line}\n".encode())
+        self._log.write(f"{line}\n".encode(errors="backslashreplace"))

@@ -1,6 +1,7 @@
 """Starts host programs for containers, and stops them when the container, the cluster or this process stops."""
 
 import asyncio
+import inspect
 import json
 import os
 import shutil
@@ -52,6 +53,7 @@ class ContainerProcessOrTask:
     def __init__(self, log: HostProgramContainerLog) -> None:
         self.log = log
         self.exit_code: int | None = None
+        self.is_stopping = False
         self._open: set[int] = set()
         self.task: asyncio.Task[None]
         self.pid = 0
@@ -87,6 +89,7 @@ class ContainerProcessOrTask:
     def _signal_process_or_cancel_task(self, end: Callable[[int], None]) -> None:
         if self.exit_code is not None:
             return
+        self.is_stopping = True
         if self.pid:
             with suppress(OSError):
                 end(self.pid)
@@ -347,14 +350,21 @@ async def _run_coroutine_as_container(
         program.exit_code = _to_exit_code(await call_async_host_function(_call_until_exit, answer, pod))
     except Exception:  # noqa: BLE001  # reported in the container's log
         for line in traceback.format_exc().splitlines(keepends=True):
-            program.log.write(line.encode(), "stderr")
+            program.log.write(line.encode(errors="backslashreplace"), "stderr")
         program.exit_code = 1
+    except asyncio.CancelledError:
+        if not program.is_stopping:
+            program.log.write(b"the coroutine's task was cancelled, but not by the kubelet\n", "stderr")
+        raise
 
 
 async def _call_until_exit(run: Callable[[PodProgram], Awaitable[object]], pod: PodProgram) -> object:
     """Lets ``sys.exit`` end the container, as it would end a process."""
     try:
-        return await run(pod)
+        started: object = run(pod)
+        if not inspect.isawaitable(started):
+            raise TypeError(f"{run!r} is not a coroutine function: define it with async def")
+        return await started
     except SystemExit as error:
         failure = to_exception(error)
         if not isinstance(error.code, int | None):
@@ -363,6 +373,9 @@ async def _call_until_exit(run: Callable[[PodProgram], Awaitable[object]], pod: 
 
 
 def _to_exit_code(result: object) -> int:
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(f"the coroutine returned {result.__qualname__}(), which never ran: await it")
     if not isinstance(result, int):
         return 0
     # True is 1 for sys.exit, but its author probably means success.

@@ -116,7 +116,9 @@ class OsFile:
     def __init__(self, name: str, descriptor: int) -> None:
         self.name = name
         self._descriptor = descriptor
-        self._end = os.fstat(descriptor).st_size
+        status = os.fstat(descriptor)
+        self._end = status.st_size
+        self._has_link_count = status.st_nlink > 0  # some network file systems always report 0
 
     def append(self, data: bytes) -> None:
         self.write(self._end, data)
@@ -164,6 +166,9 @@ class OsFile:
 
     def sync(self) -> None:
         _fdatasync(self._descriptor)
+        # Writing and syncing a deleted file both succeed, but the data is gone once it is closed.
+        if self._has_link_count and os.fstat(self._descriptor).st_nlink == 0:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), self.name)
 
     def close(self) -> None:
         if self._descriptor >= 0:
