@@ -14,7 +14,7 @@ from kube.base.chance import SeededRandom
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.arrivals import generate_arrivals
 from kube.simulation.scenario.inputs.definition import Arrivals, Count, Manifest
-from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds
+from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds, SecondsWithUnit
 
 ACTIONS = ("create", "patch", "scale", "churn", "delete", "get")
 
@@ -116,7 +116,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     row: str
     step: str = ""
-    max: Seconds | None = None
+    max: SecondsWithUnit | None = None
     min: RatePerSecond | None = None
 
     def __post_init__(self) -> None:

@@ -115,6 +115,10 @@ def annotated(**annotations):
             "expect:\n- {row: pod redy p99, max: 1s}",
             "4: expect[0].row: there is no such row: did you mean pod ready p99",
         ),
+        (
+            "expect:\n- {row: pod ready p99, max: 500}",
+            "4: expect[0].max: 500 is not a duration with its unit",
+        ),
         ("expect:\n- {row: throughput, max: 1s}", "4: expect[0]: throughput takes a limit such as min"),
         ("- {name: b, manifest: none.yaml}", "3: workloads[1].manifest: cannot read none.yaml"),
         ("- {name: b, manifest: {spec: {contaners: []}}}", "3: workloads[1].manifest.spec.contaners"),

@@ -29,6 +29,18 @@ class Seconds(float):
         return cls(to_seconds(str(given)))
 
 
+class SecondsWithUnit(float):
+    """A duration where a bare number could be meant as milliseconds."""
+
+    ALLOWED: Final = "a duration with its unit, such as 500ms or 5s"
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        if not str(given).strip()[-1:].isalpha():
+            raise ValueError(given)
+        return cls(to_seconds(str(given)))
+
+
 class RatePerSecond(float):
     """A rate in events per second, written as ``40/min`` or ``40 per minute``."""
 
@@ -95,7 +107,8 @@ class Share(float):
 
 
 _PARSER_AND_HELP_BY_TYPE: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, NodeCount, ReadyThreshold, Share)
+    each: (each.read, each.ALLOWED)
+    for each in (Seconds, SecondsWithUnit, RatePerSecond, NodeCount, ReadyThreshold, Share)
 }
 
 
