@@ -7,6 +7,7 @@ import pytest
 
 from benchmarks.cluster.scaling import Workload
 from kube import Cluster
+from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.base.clock import LoopClock
 from kube.client.cache import store
 from kube.controllers.framework import ownership
@@ -55,3 +56,17 @@ def test_the_calls_per_object_do_not_grow_with_the_number_of_objects(kind, monke
     many = run(count_calls_per_unit(kind, MANY))
     grown = {name: (few[name], calls) for name, calls in many.items() if calls > 2.5 * few[name] + MANY / 4}
     assert not grown
+
+
+@pytest.mark.long
+def test_pods_of_different_owners_share_the_updates_of_their_managed_fields(monkeypatch):
+    computed = []
+    compute = ManagedFieldsTracker._managed_fields_after_update
+
+    def record_kind(self, *args, **options):
+        computed.append(self._kind)
+        return compute(self, *args, **options)
+
+    monkeypatch.setattr(ManagedFieldsTracker, "_managed_fields_after_update", record_kind)
+    run(count_calls_per_unit("ReplicaSet", 2 * FEW))
+    assert computed.count("Pod") < FEW

@@ -20,10 +20,11 @@ from kube.base.cache import LruCache
 
 _VARYING_STRING: Final = (
     rb"([0-9](?:[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z|[0-9]*\.[0-9]+\.[0-9]+\.[0-9]+)"
+    rb"|[0-9a-f]{8}-[0-9a-f-]{27}"
     rb'|kube-api-access-[a-z0-9]{5}|[a-z-]++://[^"\\]+)'
 )
-"""Matches a value that differs between similar objects: a timestamp, an IP address, a token volume name or a
-container ID.
+"""Matches a value that differs between similar objects: a timestamp, an IP address, a UID, a token volume
+name or a container ID.
 """
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
