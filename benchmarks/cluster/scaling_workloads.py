@@ -156,7 +156,7 @@ def device_claim(n: int) -> list[Manifest]:
     pool = {"name": name(n), "generation": 1, "resourceSliceCount": 1}
     devices = {
         "driver": "example.com",
-        "nodeName": f"node-{n % 40 + 1}",
+        "nodeName": f"node-{n % 48 + 1}",
         "pool": pool,
         "devices": [{"name": "gpu"}],
     }

@@ -20,7 +20,7 @@ MANY = 80
 async def count_calls_per_unit(kind: str, count: int) -> Counter[str]:
     """Returns how many calls each function makes. Waiting for a time slice is left out."""
     # The work on one node may grow with its pods, of which it has at most 110.
-    nodes = 41 if kind in ("HorizontalPodAutoscaler", "ResourceClaim") else 2
+    nodes = 50 if kind in ("HorizontalPodAutoscaler", "ResourceClaim") else 2
     async with Cluster(nodes=nodes, clock=LoopClock(1.7e9), seed=1) as cluster:
         workload = Workload(cluster, kind, count)
         with cProfile.Profile() as profile:
