@@ -51,6 +51,8 @@ THROTTLE_ITERATIONS: Final = 3
 MAX_PAUSE_SECONDS: Final = 0.01
 MAX_PAUSE_ITERATIONS: Final = 32
 """A throttled queue starts one unit of work whenever either limit is reached, so it never starves."""
+MIN_PAUSE_ITERATIONS: Final = 4
+"""It pauses at least this long, because one write can cause more work than fits into an iteration."""
 _LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE}
 """Writing the Events of a pod takes longer than starting it."""
 _HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
@@ -149,7 +151,8 @@ class _EventLoopTimeSlice:
         """Starts a new time slice and wakes waiting tasks."""
         self.throttled = max(0, self.throttled - 1)
         self.pause = max(0, self.pause - 1)
-        if now - self.began >= MAX_PAUSE_SECONDS:
+        paused_iterations = MAX_PAUSE_ITERATIONS - self.pause
+        if paused_iterations >= MIN_PAUSE_ITERATIONS and now - self.began >= MAX_PAUSE_SECONDS:
             self.pause = 0
         if not self.throttled:
             # Wake more tasks than will probably fit into the slice. The extra ones keep their place.

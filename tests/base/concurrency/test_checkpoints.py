@@ -161,3 +161,17 @@ def test_a_backlog_that_makes_no_progress_stops_throttling():
         return await iterations(done, [write(done, "a") for _ in range(20)])
 
     assert len(run(main())) == 1
+
+
+def test_slow_iterations_do_not_admit_a_write_each():
+    done: list[str] = []
+
+    async def reconcile() -> None:
+        await checkpoint(SLICE, "controllers")
+        asyncio.get_running_loop()._now += 0.05
+        done.append("reconciled")
+
+    found = run(
+        iterations(done, [*(reconcile() for _ in range(40)), *(write(done, "a") for _ in range(100))])
+    )
+    assert 9 <= sum(each.count("a pods") for each in found[:40]) <= 11
