@@ -14,6 +14,7 @@ from kube.apiserver.backend.writes import WriteHandler
 from kube.base.clock import LoopClock
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.concurrency.cost import SLICE
+from kube.client.leaderelection.elector import current_elector, set_current_elector
 from kube.client.typed import TypedClient
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import run
@@ -96,4 +97,22 @@ def test_a_large_collection_is_deleted_in_fewer_iterations_than_it_has_objects(i
             assert len(await client.list(ConfigMap, label_selector="a")) == (200 if is_denied else 0)
 
     monkeypatch.setattr(WriteHandler, "_delete_object", deny_one)
+    run(main())
+
+
+def test_the_deletions_of_a_collection_are_fenced_by_the_lease_of_the_caller(monkeypatch):
+    electors = []
+    leader = object()
+
+    async def record_elector(*_, **__):
+        electors.append(current_elector())
+
+    async def main() -> None:
+        async with Cluster(nodes=0, seed=1, clock=LoopClock(1_700_000_000.0)) as cluster:
+            await cluster.client.create(ConfigMap(metadata=ObjectMeta(name="a", labels={"a": "b"})))
+            monkeypatch.setattr(WriteHandler, "_delete_object", record_elector)
+            set_current_elector(leader)
+            await cluster.client.delete_collection(ConfigMap, label_selector="a")
+            assert electors == [leader]
+
     run(main())

@@ -48,6 +48,7 @@ from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVersion
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.offload import offload
+from kube.client.leaderelection.elector import current_elector, set_current_elector
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
@@ -192,8 +193,10 @@ class WriteHandler:
     ) -> None:
         """Starts the deletions in order, and starts no more after one has failed."""
         pending = deque(entry.object.metadata for entry in entries)
+        elector = current_elector()
 
         async def run_worker() -> None:
+            set_current_elector(elector)
             try:
                 while pending:
                     meta = pending.popleft()

@@ -391,6 +391,11 @@ def current_elector() -> LeaderElector | None:
     return acting[1] if acting is not None and acting[0] is asyncio.current_task() else None
 
 
+def set_current_elector(elector: LeaderElector | None) -> None:
+    """Makes a child task write under the Lease of its parent's ``current_elector``."""
+    _CURRENT_WRITER.set(None if elector is None else (asyncio.current_task(), elector))
+
+
 async def _cancel_and_wait(task: "asyncio.Task[Any]") -> None:
     task.cancel()
     await wait_for_task(task)
