@@ -4,7 +4,6 @@ Source of the semantics: pkg/registry/core/pod/storage/eviction.go; KEP-85 (disr
 DisruptionTarget condition), KEP-3017 (unhealthy pods); the page "API-initiated Eviction".
 """
 
-from collections.abc import Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,8 +11,9 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, PENDING, SUCCEEDED, is_pod_ready, with_condition
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import Eviction, PodDisruptionBudget, PodDisruptionBudgetStatus
-from kube.apimachinery import errors, labels
+from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError, bad_request, forbidden, too_many_requests
+from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import time_from_unix_seconds
@@ -103,7 +103,11 @@ class EvictionRest(CreateOnlyRestHandler):
         listed = await self._budgets.storage.get_list(
             ListOptions(selection=Selection(namespace=meta.namespace))
         )
-        found = [entry.object for entry in listed.entries if _pdb_selects_pod(entry.object, meta.labels)]
+        found = [
+            entry.object
+            for entry in listed.entries
+            if matches_if_selector_is_valid(entry.object.spec.selector, meta.labels)
+        ]
         if len(found) > 1:
             raise ApiError(500, "", _MULTIPLE_PDBS_MESSAGE)
         return found[0] if found else None
@@ -181,13 +185,6 @@ def _can_evict_unhealthy_pod(pod: Pod, budget: PodDisruptionBudget) -> bool:
         return True
     status = budget.status
     return status.current_healthy >= status.desired_healthy > 0
-
-
-def _pdb_selects_pod(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
-    if not labels.matches_without_validation(budget.spec.selector, pod_labels):
-        return False
-    selector = labels.parse_selector_or_match_nothing(budget.spec.selector)
-    return not selector.empty and selector.matches(pod_labels)
 
 
 def _pdb_violation_error(retry_after: int, why: str) -> ApiError:

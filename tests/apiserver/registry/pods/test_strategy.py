@@ -1,5 +1,7 @@
 """Pods through the whole server: creation, graceful deletion, binding, eviction, and their subresources."""
 
+from contextlib import nullcontext
+
 import pytest
 from msgspec.structs import replace
 
@@ -354,6 +356,15 @@ async def test_eviction_without_a_budget_is_a_deletion(api):
     assert held.metadata.deletion_timestamp is not None
     condition = held.status.conditions[-1]
     assert (condition.type, condition.reason) == ("DisruptionTarget", "EvictionByEvictionAPI")
+
+
+@pytest.mark.parametrize("selector", [LabelSelector(), None], ids=["empty", "absent"])
+async def test_an_empty_selector_protects_all_pods_and_an_absent_one_protects_none(api, selector):
+    await running(api)
+    meta = ObjectMeta(name="b", namespace="default")
+    await api.create(PodDisruptionBudget(metadata=meta, spec=PodDisruptionBudgetSpec(selector=selector)))
+    with nullcontext() if selector is None else pytest.raises(ApiError, match="disruption budget"):
+        await evict(api)
 
 
 async def test_eviction_uses_the_budget_up(api):
