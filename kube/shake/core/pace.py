@@ -8,8 +8,10 @@ from typing import Any, Final
 
 import msgspec
 
+from kube.cri.simulated.behaviour import PREFIX
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
+_RUN_TIME: Final = f"{PREFIX}run-time"
 _UNDECLARED_DELAY_SECONDS: Final = 30.0
 """Extra seconds to wait for delays that no API object declares, such as simulated container delays, probe
 periods and back-offs.
@@ -144,6 +146,14 @@ def _true_condition_types(status: Json) -> set[str]:
     return {each["type"] for each in status.get("conditions", ()) if each.get("status") == "True"}
 
 
+def _runs_forever(metadata: Json, spec: Json) -> bool:
+    annotations = metadata.get("annotations", {})
+    return spec.get("restartPolicy", "Always") == "Always" or all(
+        annotations.get(f"{_RUN_TIME}.{each.get('name')}", annotations.get(_RUN_TIME)) == "forever"
+        for each in spec.get("containers", ())
+    )
+
+
 def _pending_pod_delay(metadata: Json, spec: Json, status: Json) -> float | None:
     if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
         return None
@@ -158,7 +168,7 @@ def _pending_pod_delay(metadata: Json, spec: Json, status: Json) -> float | None
     }:
         return None  # don't wait for a crash-looping pod, which would never settle
     if "Ready" in _true_condition_types(status):
-        return None if spec.get("restartPolicy", "Always") == "Always" else 0.0
+        return None if _runs_forever(metadata, spec) else 0.0
     containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
     probes = (each.get(name, {}) for each in containers for name in ("startupProbe", "readinessProbe"))
     return float(max((each.get("initialDelaySeconds", 0) for each in probes), default=0))

@@ -65,6 +65,7 @@ def test_runs_that_have_not_waited_long_enough_are_dropped(
 
 PLACED = {"nodeName": "n", "containers": [{"readinessProbe": {"initialDelaySeconds": 20}}]}
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+ENDLESS = {"annotations": {"sim.kube-actors.dev/run-time": "forever"}}
 COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
 
 
@@ -78,6 +79,7 @@ COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
         ("Pod", {"spec": PLACED, "status": READY, "metadata": {"deletionTimestamp": "now"}}, 30),
         ("Pod", {"spec": PLACED | {"restartPolicy": "Never"}, "status": READY}, 30),
         ("Pod", {"spec": PLACED, "status": {"containerStatuses": [{"restartCount": 1}]}}, 0),
+        ("Pod", {"metadata": ENDLESS, "spec": PLACED | {"restartPolicy": "Never"}, "status": READY}, 0),
         ("StatefulSet", {"spec": {"minReadySeconds": 7}, "status": {"readyReplicas": 1}}, 37),
         ("DaemonSet", {"status": {"numberReady": 1, "numberAvailable": 1}}, 0),
         ("Job", {"status": {"failed": 1}}, 30),
