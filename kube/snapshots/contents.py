@@ -13,6 +13,7 @@ from kube.apimachinery import serializer
 from kube.apiserver.bootstrap import master_leases
 from kube.base.process.memory import get_memory_limit_bytes
 from kube.kubelet.config import KubeletConfig
+from kube.snapshots.admission_hooks import AdmissionHook
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
@@ -63,6 +64,8 @@ class DumpGaps(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The objects and files that could not be read, and may be pods, nodes or what decides where pods run."""
     listed_kinds: tuple[str, ...] = ()
     """The kinds of which the dump has all objects in the cluster, even if that is none."""
+    webhooks: tuple[AdmissionHook, ...] = ()
+    """The admission webhooks, which the import has removed."""
 
 
 class SnapshotContents(Struct, frozen=True, kw_only=True):

@@ -31,6 +31,7 @@ from kube.apimachinery.meta.accessor import controller_of, with_metadata
 from kube.apimachinery.version import version_priority
 from kube.apiserver.storage.codec import Codec
 from kube.snapshots import nodes, stand_ins, workloads
+from kube.snapshots.admission_hooks import AdmissionHook, iter_admission_hooks
 from kube.snapshots.contents import (
     PROCESS_LEASE_PREFIXES,
     DumpGaps,
@@ -85,9 +86,9 @@ def convert_dump_files(
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     gaps = _note_omissions_of_tool(inventory, reader.controller_lists, is_must_gather=is_must_gather)
     gaps = replace(gaps, listed_kinds=tuple(_verify_listed_kinds(inventory, reader.listed_kinds)))
-    _remove_webhooks_and_api_services(inventory)
+    gaps = replace(gaps, webhooks=_remove_webhooks_and_api_services(inventory))
     _update_owner_versions(inventory)
-    stand_ins.add_missing_dependency_stubs(inventory)
+    stand_ins.add_missing_dependency_stubs(inventory, gaps.listed_kinds)
     _drop_dangling_owner_refs(inventory)
     workloads.annotate_pods_to_preserve_state(inventory)
     running, killed = nodes.build_kubelet_configs(inventory)
@@ -213,15 +214,18 @@ def _register_crds(inventory: DumpInventory) -> None:
                     inventory.table.add(resource)
 
 
-def _remove_webhooks_and_api_services(inventory: DumpInventory) -> None:
+def _remove_webhooks_and_api_services(inventory: DumpInventory) -> tuple[AdmissionHook, ...]:
     """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
+    removed: list[AdmissionHook] = []
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
         if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
             inventory.remove(obj)
+            removed += iter_admission_hooks(obj)
             inventory.add_user_note(
                 "Left out, because a copy must not call their servers", f"{obj.kind} {namespaced_name(obj)}"
             )
+    return tuple(removed)
 
 
 def _update_owner_versions(inventory: DumpInventory) -> None:

@@ -3,7 +3,7 @@ output of ``kubectl get all``. This module does no I/O.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
 
@@ -63,12 +63,14 @@ _CAVEATS: Final[Mapping[type, str]] = {
 }
 
 
-def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
+def add_missing_dependency_stubs(inventory: DumpInventory, listed_kinds: Collection[str]) -> None:
     """Adds placeholders for objects that pods need but the dump lacks."""
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
     for namespace, spec, is_running in _pod_specs(inventory):
         for obj in build_pod_dependency_stubs(namespace, spec):
+            if obj.kind in listed_kinds:  # the real cluster lacks it too, even if pods that name it still run
+                continue
             # What a running pod uses exists. Otherwise, if the dump has other objects of this kind, the real
             # cluster probably lacked this one too.
             if (is_running or type(obj) not in present) and obj.metadata.name not in _BUILT_IN_OBJECTS.get(

@@ -33,7 +33,7 @@ def build_answer(
     outcome = compute_verdict(ledger)
     reasons = {reason for each in ledger if not each.accepted for reason in each.reasons}
     if outcome == "unchecked" and reasons == {"no-quotas"}:  # common, since many clusters have none
-        summary = f"{summary.removesuffix('.')}, but quotas could not be checked."
+        summary = f"{summary.removesuffix('.')}, but quotas or policies could not be checked."
     elif outcome == "unchecked":
         summary = f"Not all could be checked: {summary[0].lower()}{summary[1:]}"
     elif outcome == "holds" and any(each.accepted and NOT_ASKED not in each.reasons for each in ledger):

@@ -15,6 +15,7 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import has_ephemeral_volume, is_pod_active
 from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.resources import to_amounts
+from kube.api.helpers.volumes import get_pvc_storage_class_name, iter_pod_pvcs
 from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import compute_object_quota_usage
 from kube.api.resources import build_builtin_resource_table
@@ -28,6 +29,7 @@ from kube.api.types.core_v1 import (
     ResourceQuota,
     Toleration,
 )
+from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.errors import NotFoundError
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.quantity import NANO
@@ -46,6 +48,7 @@ from kube.simulation.questions.new_workload import (
 from kube.simulation.questions.simulator import Simulator
 from kube.simulation.scenario import cross_checks
 from kube.simulation.scenario.coverage import is_job_pod
+from kube.simulation.scenario.inputs.origin import SourceCluster, find_min_replicas
 from kube.simulation.scenario.ledger import NOT_ASKED, NOT_TRIED, Ledger, Omission
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
 from kube.simulation.scenario.names import find_object_by_reference, format_name_list, object_reference
@@ -86,6 +89,8 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
     search = _Search(simulator, target)
     trial, found = search.find_limits()
     ledger = _record_evidence(trial, found)
+    if search.prerequisites and (refusal := trial.result.steps[0].obstacle):
+        ledger.leave_unchecked(str(target), Omission("admission", refusal))
     rows = []
     short = []
     for name, each in found.items():
@@ -124,6 +129,8 @@ def _format_summary(
     more = max(0, only.total - search.before)
     noun = "replica" if isinstance(target, Path) else "more replica"
     fit = f"{pluralize(more, noun)} of {name} {'fits' if more == 1 else 'fit'}"
+    if not (only.limit or more):
+        return f"It is not known how many {noun}s of {name} fit."
     if not only.limit:
         return f"At least {fit}, but the limit was not found."
     if short and search.wanted[name] - search.before > 1:
@@ -162,9 +169,9 @@ class _Search:
         self.notes: list[str] = []
         self._simulator = simulator
         self._is_new = isinstance(target, Path)
-        self._prerequisites: list[Any] = []
+        self.prerequisites: list[Any] = []
         if isinstance(target, Path):
-            workloads, self._prerequisites, self.notes = read_new_workloads(target, simulator.origin)
+            workloads, self.prerequisites, self.notes = read_new_workloads(target, simulator.origin)
         else:
             stored = simulator.origin.stored.values()
             scalable = [
@@ -180,6 +187,11 @@ class _Search:
         self.wanted = {
             name: max(self.before + 1, count_replicas(obj)) for name, obj in self._workloads.items()
         }
+        if self._is_new:
+            least = simulator.origin.min_replicas | find_min_replicas(self.prerequisites)
+            self.wanted = {name: max(count, least.get(name, 0)) for name, count in self.wanted.items()}
+            # An autoscaler would change the number of replicas that are being tried.
+            self.prerequisites = [obj for obj in self.prerequisites if obj.kind != "HorizontalPodAutoscaler"]
         self._config = _config_without_preemption(simulator.common.get("scheduler", {}))
 
     def find_limits(self) -> tuple[Trial, dict[str, _Headroom]]:
@@ -211,15 +223,18 @@ class _Search:
                         (each.desired for each in trial.result.availability if each.name == name), 1
                     )
                     count = self.wanted[name]  # noqa: PLW2901  # only the controller knows the number
-                found[name] = await _Probe(cluster, trial, workload, count, self._config).measure()
+                probe = _Probe(
+                    cluster, trial, workload, count, config=self._config, origin=self._simulator.origin
+                )
+                found[name] = await probe.measure()
 
         return self._simulator.run("fit", self._build_scenario(stages), inspect=measure), found
 
     def _build_scenario(self, stages: Sequence[Mapping[str, int]]) -> dict[str, Any]:
         steps: list[dict[str, Any]] = []
         at = 0
-        if self._prerequisites:
-            steps.append({"at": 0, "apply": to_manifests(self._prerequisites)})
+        if self.prerequisites:
+            steps.append({"at": 0, "apply": to_manifests(self.prerequisites)})
             at = _PREREQUISITE_SECONDS
         for counts in filter(None, stages):
             # A DaemonSet goes first, because its pods have no choice of nodes.
@@ -274,8 +289,16 @@ class _Probe:
     """Finds what refuses a workload's next replica, at the end of a run that has asked for ``count`` of them."""
 
     def __init__(
-        self, cluster: ScenarioCluster, trial: Trial, workload: Any, count: int, config: Mapping[str, Any]
+        self,
+        cluster: ScenarioCluster,
+        trial: Trial,
+        workload: Any,
+        count: int,
+        *,
+        config: Mapping[str, Any],
+        origin: SourceCluster,
     ) -> None:
+        self._origin = origin
         self._cluster = cluster
         self._client = cluster.reader
         self._trial = trial
@@ -312,6 +335,8 @@ class _Probe:
                 each.reason == "scheduler" for each in self._omissions
             ):
                 return _Headroom(total)
+            if absent := await self._find_absent_storage_class(self._pending[0]):
+                return _Headroom(total, f"The cluster has no StorageClass {absent}.")
             return await self._place_copies(self._pending[0], 0)
         if rejected := next(
             (pod for pod in self._new if pod.status.phase == "Failed" and not pod.status.container_statuses),
@@ -335,6 +360,20 @@ class _Probe:
             return _Headroom(total, upper_bound=total + room)
         return await self._place_copies(pod, room)
 
+    async def _find_absent_storage_class(self, pod: Pod) -> str:
+        """Returns the class of an unbound PVC of the pod if the real cluster is known to lack it, or else ""."""
+        if self._origin.may_lack(StorageClass) or self._origin.may_lack(PersistentVolume):
+            return ""
+        own = {name for name, _ in iter_pod_pvcs(pod)}
+        wanted = {
+            get_pvc_storage_class_name(each)
+            for each in await self._client.list(PersistentVolumeClaim, namespace=self._namespace)
+            if each.metadata.name in own and not each.spec.volume_name
+        }
+        return max(
+            wanted - {each.metadata.name for each in await self._client.list(StorageClass)}, default=""
+        )
+
     async def _explain_missing_pods(self) -> _Headroom:
         """A refusal by admission is the limit, unless the pod refers to something that the dump may have left out."""
         workload = self._workload
@@ -354,7 +393,8 @@ class _Probe:
                 remarks = [each.text for each in found.findings]
                 refusals = [each.text for each in found.findings if each.reason == "FailedCreate"]
             for each in build_pod_dependency_stubs(self._namespace, get_pod_spec(workload)):
-                if each.kind in ("PriorityClass", "RuntimeClass", "ServiceAccount") and each.metadata.name:
+                is_consulted = each.kind in ("PriorityClass", "RuntimeClass", "ServiceAccount")
+                if is_consulted and each.metadata.name and self._origin.may_lack(type(each)):
                     await self._client.get(type(each), each.metadata.name, namespace=each.metadata.namespace)
         except NotFoundError:
             refusals = []
@@ -442,6 +482,10 @@ def _exhausted_resources(message: str) -> list[str]:
         return ["not known"]
     if "exceeded quota" in message:
         return ["quota"]
+    if "forbidden" in message:
+        return ["admission"]
+    if "no StorageClass" in message:
+        return ["volumes"]
     return list(dict.fromkeys(parse_insufficient_resources(message))) or ["nodes that it may use"]
 
 

@@ -29,6 +29,9 @@ _OPTIONAL_RESOURCES: Final = (
     *("horizontalpodautoscalers", "priorityclasses", "runtimeclasses", "resourcequotas", "limitranges"),
     *("persistentvolumes", "persistentvolumeclaims", "storageclasses", "csinodes", "csidrivers"),
     *("csistoragecapacities", "deviceclasses", "resourceslices", "resourceclaims", "resourceclaimtemplates"),
+    *("serviceaccounts", "mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
+    *("mutatingadmissionpolicies", "mutatingadmissionpolicybindings"),
+    *("validatingadmissionpolicies", "validatingadmissionpolicybindings"),
     "customresourcedefinitions",
 )
 _PAGE_SIZE: Final = 500
@@ -52,7 +55,10 @@ async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
                 isinstance(error, ForbiddenError) or is_not_found(error)
             ):
                 raise
-            if not is_not_found(error):  # older clusters don't serve some of these resources
+            if is_not_found(error):  # older clusters don't serve some of these resources
+                if resource.group == "admissionregistration.k8s.io":
+                    listed[resource.kind] = 0
+            else:
                 denied.append(resource.group_resource)
                 listed[resource.kind] = None
         else:

@@ -174,7 +174,7 @@ def _record_nodes(ledger: Ledger, drains: Trial) -> list[_Impact]:
             ledger.leave_unchecked(f"node/{name}", excuse)
         else:
             ledger.fail(f"node/{name}", "blocked-drain", turn.obstacle)
-            blocked.append(_Impact(turn.blocker or "-", _BLOCKED_DRAIN, name, turn.obstacle))
+            blocked.append(_Impact(turn.blocker, _BLOCKED_DRAIN, name, turn.obstacle))
     return blocked
 
 

@@ -11,6 +11,7 @@ from msgspec import Struct
 from kube.api.helpers.pods import is_pod_active, is_pod_ready
 from kube.api.helpers.resources import to_amounts
 from kube.api.types.core_v1 import Node, Pod, PodSpec
+from kube.apimachinery.time import to_seconds
 from kube.kubelet.container import all_containers
 
 _HARMLESS_POD_FIELDS: Final = {
@@ -44,6 +45,27 @@ _FIELD_BY_DERIVED_FIELD: Final = {
     "preemptionPolicy": "priorityClassName",
     "overhead": "runtimeClassName",
 }
+_HARMLESS_NODE_CONDITIONS: Final = {
+    "the copy's kubelet reports it, and the two are compared": "Ready MemoryPressure DiskPressure PIDPressure",
+    "its taint keeps pods away in the copy too": "NetworkUnavailable",
+    "healthy nodes of k3s or GKE have it": "EtcdIsVoter SysctlChanged KubeletConfigChanged",
+}
+_IGNORED_NODE_CONDITIONS: Final = frozenset(" ".join(_HARMLESS_NODE_CONDITIONS.values()).split())
+_HARMLESS_RESTARTS: Final = 2
+"""A container often restarts once or twice while its dependencies start."""
+_STABLE_SECONDS: Final = 3600
+_PATHS_ON_EVERY_NODE: Final = (
+    "/dev/",
+    "/etc/",
+    "/lib/",
+    "/proc/",
+    "/run/",
+    "/sys/",
+    "/usr/",
+    "/var/lib/kubelet/",
+    "/var/log/",
+    "/var/run/",
+)
 
 
 def _get_set_fields(obj: Struct) -> dict[str, Any]:
@@ -76,6 +98,44 @@ def describe_health(pod: Pod | None) -> str:
     if not pod.spec.node_name:
         return "without a node"
     return "ready" if is_pod_ready(pod) else "not ready"
+
+
+def iter_pod_problems(pod: Pod, now: float) -> Iterator[str]:
+    """Yields the containers that keep restarting in the dump. In the copy, they keep running."""
+    for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        ended = each.last_state.terminated
+        if (
+            each.state.running
+            and each.restart_count > _HARMLESS_RESTARTS
+            and ended
+            and ended.finished_at
+            and now - to_seconds(ended.finished_at) < _STABLE_SECONDS
+        ):
+            yield f"{each.name} has restarted {each.restart_count:,} times"
+
+
+def iter_node_problems(node: Node) -> Iterator[str]:
+    """Yields what is wrong with a node of the dump, whose copy runs pods regardless."""
+    if node.metadata.deletion_timestamp:
+        yield "it is being deleted"
+    for each in node.status.conditions:
+        healthy = "True" if each.type.endswith(("Ready", "Healthy")) else "False"
+        if each.status != healthy and each.type not in _IGNORED_NODE_CONDITIONS:
+            yield f"{each.type} is {each.status}"
+
+
+def iter_unproven_node_files(spec: PodSpec, node: Node) -> Iterator[str]:
+    """Yields what the pod expects to find on the node, and the node's status does not show."""
+    for each in all_containers(spec):
+        if each.image_pull_policy == "Never":
+            tagged = each.image if ":" in each.image.rpartition("/")[2] else f"{each.image}:latest"
+            names = {tagged, f"docker.io/{tagged}", f"docker.io/library/{tagged}"}
+            if all(names.isdisjoint(image.names or ()) for image in node.status.images):
+                yield f"{each.image} has the imagePullPolicy Never"
+    for source in filter(None, (volume.host_path for volume in spec.volumes)):
+        must_exist = source.type and not source.type.endswith("OrCreate")
+        if must_exist and source.path != "/" and not f"{source.path}/".startswith(_PATHS_ON_EVERY_NODE):
+            yield f"hostPath {source.path}"
 
 
 def compare_nodes(dumped: Node, copy: Node | None) -> Iterator[str]:

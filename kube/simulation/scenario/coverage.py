@@ -31,7 +31,15 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.controllers.volume.attachment import inline_volumes_by_name
 from kube.controllers.volume.local_path_provisioner import SHARED
-from kube.simulation.scenario.comparison import compare_nodes, compare_pod_specs, describe_health
+from kube.simulation.scenario.admission import SkippedAdmission
+from kube.simulation.scenario.comparison import (
+    compare_nodes,
+    compare_pod_specs,
+    describe_health,
+    iter_node_problems,
+    iter_pod_problems,
+    iter_unproven_node_files,
+)
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import CLUSTER, Omission
 from kube.simulation.scenario.measuring.availability import (
@@ -42,6 +50,7 @@ from kube.simulation.scenario.measuring.availability import (
 from kube.simulation.scenario.names import format_name_list, format_reference, object_reference
 from kube.simulation.scenario.provisioner import needs_driver
 from kube.simulation.scenario.result import Availability
+from kube.snapshots.admission_hooks import AdmissionHook
 from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
 from kube.snapshots.stand_ins import build_pod_dependency_stubs
 
@@ -51,8 +60,6 @@ _ADVICE: Final = "kube simulate --save-dump makes a complete dump"
 _PLATFORM_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch")
 _HARMLESS_STAND_INS: Final = frozenset(("ConfigMap", "Secret", "ServiceAccount"))
 """Only the existence of these objects decides whether a pod starts."""
-_STAND_INS_FROM_PODS: Final = frozenset(("PriorityClass", "RuntimeClass"))
-"""Admission copies these objects into a pod, so they are known if the workload has a pod in the dump."""
 _RUNNING_CONTROLLERS: Final = frozenset(("Job", *(kind.__name__ for kind in CONTROLLERS)))
 
 
@@ -78,9 +85,11 @@ class Coverage:
         objects: Sequence[Any],
         schedulers: Collection[str] | None,
         name_workload: Callable[[Pod], str],
+        skipped_hooks: Sequence[AdmissionHook],
     ) -> None:
         """``objects`` are all of the scenario's. ``schedulers`` names those that run, or is None if they are unknown."""
         self.node_omissions: list[tuple[str, Omission]] = []
+        self.admission = SkippedAdmission(origin, objects, skipped_hooks) if origin else None
         self._origin = origin
         self._schedulers = schedulers
         self._name_workload = name_workload
@@ -92,7 +101,7 @@ class Coverage:
         self._dumped = {pod.metadata.uid: pod for pod in origin.objects_of_kind(Pod)} if origin else {}
         self._selected_labels = set(_iter_selected_labels(objects))
         self._nodes: dict[str, Node] = {}
-        self._changed_health: dict[str, str] = {}
+        self._changed_health: dict[str, Omission] = {}
         self._new_pods: dict[str, dict[str, Pod]] = defaultdict(dict)
         """The latest new pod of each workload on each node."""
 
@@ -104,6 +113,12 @@ class Coverage:
             if pod.status.phase in ("Running", "Succeeded"):
                 found[self._name_workload(pod)].add(pod.spec.node_name)
         return found
+
+    @cached_property
+    def _last_admitted(self) -> dict[str, str]:
+        """The creationTimestamp of each workload's newest pod in the dump."""
+        pods = self._dumped.values()
+        return dict(sorted((self._name_workload(pod), pod.metadata.creation_timestamp or "") for pod in pods))
 
     def on_node_change(self, _now: float, _old: Node | None, new: Node | None) -> None:
         if new is not None:
@@ -133,6 +148,11 @@ class Coverage:
                 self.node_omissions.append(
                     (object_reference(node), Omission("unlike-dump", format_name_list(lost)))
                 )
+            if is_node_ready(node) and (problems := list(iter_node_problems(node))):
+                self.node_omissions.append(
+                    (object_reference(node), Omission("unhealthy", format_name_list(problems)))
+                )
+        now = self._origin.time
         own_nodes = {node.metadata.name for node in self._origin.objects_of_kind(Node)}
         for uid, pod in self._dumped.items():
             copy = copies.get(uid)
@@ -143,7 +163,11 @@ class Coverage:
             )
             is_starting_job = is_job_pod(pod) and after == "ready" and bool(pod.spec.node_name)
             if before not in (after, "gone") and not (is_on_added_node or is_starting_job):
-                self._changed_health[uid] = f"{before} in the dump, {after} in the copy"
+                self._changed_health[uid] = Omission(
+                    "unlike-dump", f"{before} in the dump, {after} in the copy"
+                )
+            elif before == "ready" and (problems := list(iter_pod_problems(pod, now))):
+                self._changed_health[uid] = Omission("unhealthy", format_name_list(problems))
 
     def find_omissions(self, pod: Pod, *, is_from_dump: bool = True) -> Iterator[Omission]:
         """Yields what the model lacks in order to create such a pod as the real cluster would."""
@@ -155,9 +179,11 @@ class Coverage:
             yield Omission("operator")
         if self._origin is not None:
             yield from self._iter_absent_storage(pod)
-            yield from self._iter_stand_ins(pod, is_from_dump=is_from_dump)
+            yield from self._iter_stand_ins(pod)
             if not is_from_dump and (injected := self._origin.siblings.injected(pod.metadata.namespace)):
                 yield Omission("unlike-replacement", f"a webhook may add {', '.join(injected)}")
+        if self.admission is not None:
+            yield from self.admission.check_pod(pod, self._last_admitted.get(self._name_workload(pod), ""))
         if self._schedulers is not None and spec.scheduler_name not in ("", *self._schedulers):
             yield Omission("scheduler", spec.scheduler_name)
         if spec.readiness_gates or spec.scheduling_gates:
@@ -166,14 +192,13 @@ class Coverage:
         if not (absent or requests.get("cpu") or requests.get("memory")):
             yield Omission("no-requests")
 
-    def _iter_stand_ins(self, pod: Pod, *, is_from_dump: bool) -> Iterator[Omission]:
+    def _iter_stand_ins(self, pod: Pod) -> Iterator[Omission]:
         if pod.spec.resource_claims and not self._has_devices:
             yield Omission("devices")
-        harmless = _HARMLESS_STAND_INS | _STAND_INS_FROM_PODS if is_from_dump else _HARMLESS_STAND_INS
         consulted = [
             self._objects.get(object_reference(each))
             for each in build_pod_dependency_stubs(pod.metadata.namespace, pod.spec)
-            if each.kind not in harmless
+            if each.kind not in _HARMLESS_STAND_INS
         ]
         if any(
             term.namespace_selector not in (None, LabelSelector())
@@ -222,7 +247,7 @@ class Coverage:
         return None if found is None or STAND_IN in found.metadata.annotations else found
 
     def compare_platforms(self, pod: Pod, nodes: Iterable[str]) -> Iterator[Omission]:
-        """Yields an omission unless the dump or the pod's own selectors show that its images run on these nodes."""
+        """Yields an omission unless the dump or the pod's own selectors show that it can run on these nodes."""
 
         def list_values(label: str, names: Iterable[str]) -> set[str]:
             return {
@@ -240,6 +265,11 @@ class Coverage:
             # A workload that runs nowhere yet is assumed to be built for the one platform that it gets.
             if used - proven and (proven or len(used) > 1):
                 yield Omission("platform", ", ".join(sorted(used - proven)))
+        for name in sorted(nodes & self._nodes.keys() - self._proven_nodes[self._name_workload(pod)]):
+            node = self._find_real("Node", name) or self._nodes[name]
+            if missing := list(iter_unproven_node_files(pod.spec, node)):
+                yield Omission("node-files", format_name_list(missing))
+                break
 
     def follow_pods(
         self, initial: Sequence[tuple[Pod, str]], final: Iterable[Pod], templates: Mapping[str, PodSpec]
@@ -260,7 +290,7 @@ class Coverage:
             if is_movable(pod) or (is_active and ABSENT_OWNER in pod.metadata.annotations):
                 omissions += [*self.find_omissions(pod), *platforms.get(workload, ())]
             if uid in self._changed_health:
-                omissions.append(Omission("unlike-dump", self._changed_health[uid]))
+                omissions.append(self._changed_health[uid])
             if is_active and workload in self._new_pods:
                 omissions += self._compare_replacement(pod, workload, templates.get(workload))
             if (
@@ -292,6 +322,8 @@ class Coverage:
         fields = compare_pod_specs(old.spec, new.spec)
         if applied is not None:
             fields -= compare_pod_specs(self._objects[workload].spec.template.spec, applied)
+            if self.admission is not None:
+                yield from self.admission.check_pod(new, "")
         else:
             lost = old.metadata.labels.keys() - new.metadata.labels.keys()
             fields.update(f"the label {key}" for key in lost & self._selected_labels)
@@ -380,6 +412,19 @@ def find_dump_omissions(
     for name, expected in _iter_reported_pods(origin):
         if present[name] < expected:
             yield name, Omission("missing-pods", f"{present[name]} of {expected}")
+
+
+def find_pending_scale_ups(origin: SourceCluster, loaded: Collection[str]) -> Iterator[tuple[str, Omission]]:
+    """Yields the workloads that are below their autoscaler's minimum. It runs only for those that are ``loaded``."""
+    for obj in origin.stored.values() if origin.is_dump and origin.min_replicas else ():
+        name = object_reference(obj)
+        least = origin.min_replicas.get(name, 0)
+        if (
+            isinstance(obj, CONTROLLERS)
+            and name not in loaded
+            and 0 < getattr(obj.spec, "replicas", 0) < least
+        ):
+            yield name, Omission("unlike-dump", f"its autoscaler wants at least {least:,} replicas")
 
 
 def find_quota_omissions(

@@ -1,16 +1,20 @@
 """Finds what a run has left unfinished, or without a node that it could use. Does no I/O."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from math import inf
 from typing import Any
 
+from kube.api.defaults.pod import default_pod
 from kube.api.helpers.node_affinity import matches_node_selector_and_affinity, matches_selector
 from kube.api.helpers.resources import pod_requests, to_amounts
 from kube.api.helpers.taints import NO_EXECUTE, NO_SCHEDULE, find_untolerated_taint
 from kube.api.types.apps_v1 import DaemonSet, Deployment, StatefulSet
 from kube.api.types.batch_v1 import CronJob, Job
-from kube.api.types.core_v1 import Node, PersistentVolume, Pod
+from kube.api.types.core_v1 import Node, PersistentVolume, Pod, PodSpec
 from kube.apimachinery.meta.accessor import has_condition
+from kube.simulation.scenario.cross_checks import compute_free_room, count_replicas_in_room
 from kube.simulation.scenario.inputs.manifests import get_workload_pod_spec
+from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.names import object_reference
 
 
@@ -30,17 +34,54 @@ def find_stranded(objects: Iterable[Any], removed: Sequence[Node], left: Sequenc
             yield object_reference(obj)
 
 
+def find_crowded_out(origin: SourceCluster, nodes: Sequence[Node], pods: Sequence[Pod]) -> Iterator[str]:
+    """Yields the CronJobs whose next Job had room in the dump, and has less beside these pods. Each is checked on its
+    own. A Job that is running holds its room already.
+    """
+    idle = [each for each in origin.objects_of_kind(CronJob) if not (each.spec.suspend or each.status.active)]
+    if idle:
+        before = _count_fitting_pods(idle, origin.objects_of_kind(Node), origin.objects_of_kind(Pod))
+        after = _count_fitting_pods(idle, nodes, pods)
+        yield from (name for name in before if after[name] < before[name])
+
+
+def _count_fitting_pods(
+    cron_jobs: Iterable[CronJob], nodes: Sequence[Node], pods: Sequence[Pod]
+) -> dict[str, int]:
+    rooms = compute_free_room(nodes, pods)
+    counts = {}
+    for each in cron_jobs:
+        job = each.spec.job_template.spec
+        usable = [room for node, room in zip(nodes, rooms, strict=True) if _can_use(each, node)]
+        wanted = min(job.parallelism or 1, job.completions or inf)
+        counts[object_reference(each)] = int(
+            min(wanted, count_replicas_in_room(usable, _build_pod(job.template.spec)))
+        )
+    return counts
+
+
+def _build_pod(template: PodSpec) -> Pod:
+    """Applies the defaults of pods, by which a limit stands in for a missing request."""
+    return default_pod(Pod(spec=template))
+
+
 def _can_use(obj: Any, node: Node) -> bool:
     spec = get_workload_pod_spec(obj)
     if spec is None:
         required = obj.spec.node_affinity.required
         return required is None or matches_selector(required, node)
     room = to_amounts(node.status.allocatable)
+    # The taint of a cordon outlasts it by a moment.
+    taints = [
+        each
+        for each in node.spec.taints
+        if node.spec.unschedulable or each.key != "node.kubernetes.io/unschedulable"
+    ]
     return (
         spec.node_name in ("", node.metadata.name)
         and matches_node_selector_and_affinity(spec, node)
-        and find_untolerated_taint(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
-        and all(amount <= room.get(name, 0) for name, amount in pod_requests(Pod(spec=spec)).items())
+        and find_untolerated_taint(taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
+        and all(amount <= room.get(name, 0) for name, amount in pod_requests(_build_pod(spec)).items())
     )
 
 

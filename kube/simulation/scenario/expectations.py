@@ -30,7 +30,14 @@ from kube.simulation.scenario.reporting.words import (
 from kube.simulation.scenario.result import Availability, ExpectationResult, Result
 from kube.simulation.scenario.trial import Trial
 
-_ROOM_REASONS: Final = OWNER_REASONS | {"unlike-replacement", "unlike-dump", "platform", "local-data"}
+_ROOM_REASONS: Final = OWNER_REASONS | {
+    "unlike-replacement",
+    "unlike-dump",
+    "platform",
+    "local-data",
+    "node-files",
+    "admission",
+}
 """A displaced pod with these omissions may not move as it would in the real cluster, so it matters to the
 expectations of other workloads too.
 """
@@ -142,7 +149,11 @@ class _ScenarioJudge:
             elif is_asked:
                 ledger.leave_unchecked(
                     each.subject,
-                    *(one for one in each.omissions if one.reason in ("unlike-dump", "not-ready")),
+                    *(
+                        one
+                        for one in each.omissions
+                        if one.reason in ("unlike-dump", "not-ready", "unhealthy")
+                    ),
                 )
             if not is_asked:
                 ledger.leave_unchecked(each.subject, Omission(NOT_ASKED))

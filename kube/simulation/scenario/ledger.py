@@ -24,8 +24,11 @@ ACCEPTABLE_REASONS: Final = {
     "unlike-dump": "the copy does not keep them as they are in the dump",
     "absent-object": "the dump lacks objects that decide where their pods may run",
     "platform": "nothing shows that their images run on the operating system or architecture of their new nodes",
+    "node-files": "nothing shows that their new nodes have the images or files that they need",
+    "admission": "the real cluster may refuse or change some requests",
+    "unhealthy": "they have problems in the dump that have no effect in the copy",
     "local-data": "their pods moved away from the data on their nodes",
-    "stranded": "no node that they could use is left",
+    "stranded": "no node that they could use, or no room for their Jobs, is left",
     "unfinished": "they did not finish, and no expectation is about that",
     "volume": "their volumes are not modelled",
     "devices": "the dump lacks the devices that they claim",
@@ -38,7 +41,7 @@ ACCEPTABLE_REASONS: Final = {
     "missing-nodes": "the dump lacks these nodes",
     "namespaces": "other namespaces may be missing",
     "no-budgets": "the dump has no PodDisruptionBudgets",
-    "no-quotas": "a namespace may refuse the new pods",
+    "no-quotas": "a quota or policy may refuse the new pods",
     "unread": "some objects could not be read",
     "no-zone": "these nodes lack the label topology.kubernetes.io/zone",
     "no-price": "these nodes have no price",
@@ -75,6 +78,8 @@ class LedgerEntry(Struct, frozen=True, kw_only=True, rename="camel"):
     """Maps the name of each reason for a failure, or for not being checked, to its details."""
     accepted: bool = False
     """Whether the verdict disregards this unchecked entry, because it is irrelevant or its reasons were accepted."""
+    accepted_reasons: tuple[str, ...] = ()
+    """Those of its reasons that were accepted, if others were not."""
 
 
 class Ledger:
@@ -113,12 +118,14 @@ class Ledger:
         if subject in self._holding and subject not in self._omissions:
             return LedgerEntry(subject=subject, workload=workload, outcome="holds")
         reasons = self._omissions.get(subject, {NOT_TRIED: ""})
+        is_accepted = reasons.keys() <= accepted
         return LedgerEntry(
             subject=subject,
             workload=workload,
             outcome="unchecked",
             reasons=reasons,
-            accepted=reasons.keys() <= accepted,
+            accepted=is_accepted,
+            accepted_reasons=() if is_accepted else tuple(sorted(reasons.keys() & accepted)),
         )
 
 

@@ -251,7 +251,7 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     obstacle: str = ""
     """What last blocked the step, such as a PodDisruptionBudget, or why the step failed."""
     blocker: str = ""
-    """The workload whose pod could not be evicted."""
+    """The workload whose pod could not be evicted, or did not terminate."""
     node: str = ""
     """The name of the drained node. Set only if this is the result for one node of a step that drains nodes
     one at a time.

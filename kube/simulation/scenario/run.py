@@ -4,6 +4,7 @@ import asyncio
 import os
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from math import ceil, inf
 from typing import Any, Final
 
@@ -28,9 +29,20 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
-from kube.simulation.scenario.coverage import Coverage, find_dump_omissions, find_quota_omissions
+from kube.simulation.scenario.admission import lacks_parameters
+from kube.simulation.scenario.coverage import (
+    Coverage,
+    find_dump_omissions,
+    find_pending_scale_ups,
+    find_quota_omissions,
+)
 from kube.simulation.scenario.cross_checks import check_steps
-from kube.simulation.scenario.end_state import describe_unfinished, find_stranded, has_never_started
+from kube.simulation.scenario.end_state import (
+    describe_unfinished,
+    find_crowded_out,
+    find_stranded,
+    has_never_started,
+)
 from kube.simulation.scenario.expectations import judge_scenario
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
@@ -58,6 +70,7 @@ from kube.simulation.scenario.virtual_cluster import (
     VirtualCluster,
     virtual_kubelet_configs,
 )
+from kube.snapshots.admission_hooks import AdmissionHook, iter_admission_hooks
 from kube.snapshots.snapshot import Snapshot, SnapshotError
 
 EPOCH: Final = 1_767_225_600.0
@@ -169,6 +182,7 @@ class ScenarioRun:
         self._inspect = inspect
         self._accepted = accepted
         self._start_time = inf
+        self._skipped_hooks: list[AdmissionHook] = []
 
     @property
     def now(self) -> float:
@@ -195,9 +209,10 @@ class ScenarioRun:
                 raise self.loaded.build_field_error(
                     ("scheduler",), "its extenders can be reached only in real time"
                 )
-            self.loaded = self.loaded.without_objects(
-                calls_external_server, "Left out, because they call other servers"
-            )
+            self._leave_out(calls_external_server, "Left out, because they call other servers")
+        self._leave_out(
+            partial(lacks_parameters, self.loaded.origin), "Left out, because the dump lacks their parameters"
+        )
         try:
             async with (
                 self._create_cluster(is_virtual=is_virtual) as cluster,
@@ -208,6 +223,11 @@ class ScenarioRun:
                 return await self._execute_scenario(cluster, tasks, "virtual" if is_virtual else "real")
         except SnapshotError as error:
             raise self.loaded.build_field_error(("from",), str(error)) from None
+
+    def _leave_out(self, is_unusable: Callable[[Any], bool], why: str) -> None:
+        for obj in filter(is_unusable, self.loaded.all_objects()):
+            self._skipped_hooks += iter_admission_hooks(obj)
+        self.loaded = self.loaded.without_objects(is_unusable, why)
 
     def _create_cluster(self, *, is_virtual: bool) -> ScenarioCluster:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
@@ -242,7 +262,9 @@ class ScenarioRun:
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
         objects = loaded.all_objects()
         schedulers = loaded.profiles if self._connect is None else None
-        coverage = Coverage(loaded.origin, objects, schedulers, measured.tracker.name_workload)
+        coverage = Coverage(
+            loaded.origin, objects, schedulers, measured.tracker.name_workload, self._skipped_hooks
+        )
         nodes, pods = await self._start_observing(observer, player, coverage)
         await cluster.skip_unread_statuses()
         input_nodes = nodes.list()
@@ -295,7 +317,12 @@ class ScenarioRun:
         )
         check_steps(result.steps)
         trial = await self._build_trial(
-            cluster, result, coverage, (input_nodes, input_pods), (nodes.list(), pods.list())
+            cluster,
+            result,
+            coverage,
+            (input_nodes, input_pods),
+            (nodes.list(), pods.list()),
+            evicted=steps.evicted,
         )
         if self._inspect is not None:
             await self._inspect(cluster, trial)
@@ -333,6 +360,8 @@ class ScenarioRun:
         coverage: Coverage,
         start: tuple[Sequence[Node], Sequence[tuple[Pod, str]]],
         end: tuple[Sequence[Node], Sequence[Pod]],
+        *,
+        evicted: Mapping[str, Pod],
     ) -> Trial:
         input_nodes, initial = start
         nodes, pods = end
@@ -359,9 +388,16 @@ class ScenarioRun:
             )
             left = {node.metadata.name for node in nodes}
             removed = [node for node in input_nodes if node.metadata.name not in left]
-            omissions += (
-                (name, Omission("stranded")) for name in find_stranded(origin.stored.values(), removed, nodes)
-            )
+            if removed:
+                stranded = (
+                    *find_stranded(origin.stored.values(), removed, nodes),
+                    *find_crowded_out(origin, nodes, pods),
+                )
+                omissions += ((name, Omission("stranded")) for name in stranded)
+            omissions += find_pending_scale_ups(origin, loaded.loads)
+        if coverage.admission is not None:
+            omissions += coverage.admission.check_manifests(loaded.created_objects())
+            omissions += coverage.admission.check_evictions(evicted)
         unfinished, unstarted = self._find_unfinished(workloads, pods, cluster.system.clock.now())
         return Trial(
             result=result,

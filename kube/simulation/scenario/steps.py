@@ -30,7 +30,7 @@ from kube.kubelet.simulated.node_groups import (
 )
 from kube.simulation.scenario.coverage import is_job_pod, is_movable
 from kube.simulation.scenario.cross_checks import compute_free_room, find_exhausted_resource
-from kube.simulation.scenario.end_state import find_stranded, needs_node_later
+from kube.simulation.scenario.end_state import find_crowded_out, find_stranded, needs_node_later
 from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
@@ -72,6 +72,8 @@ class AdminActionRunner:
         self.results: list[StepResult] = []
         """One entry per started action. Draining nodes one by one also adds an entry per node."""
         self.unfinished = len(loaded.scenario.steps)
+        self.evicted: dict[str, Pod] = {}
+        """One pod of each workload that a drain has tried to evict."""
         self._cluster = cluster
         self._client = cluster.reader
         self._loaded = loaded
@@ -195,19 +197,35 @@ class AdminActionRunner:
         ]
         while staying := [pod for pod in staying if not await self._evict(pod, entry)]:
             if self._now() + _EVICTION_RETRY_SECONDS > deadline:
+                await self._explain_blocker(entry)
                 return False
             await asyncio.sleep(_EVICTION_RETRY_SECONDS)
-        waited_for = self.results[entry].obstacle
+        waited_for = self.results[entry]
         while leaving := [pod for pod in leaving if self._pod_exists(pod)]:
             self._update_step_result(
                 entry,
-                obstacle=f"These pods do not terminate: {format_name_list([*map(object_reference, leaving)])}",
+                obstacle=f"These pods are still terminating: {format_name_list([*map(object_reference, leaving)])}",
+                blocker=self._name_blocker(leaving[0]),
             )
             if self._now() >= deadline:
                 return False
             await asyncio.sleep(_POLL_SECONDS)
-        self._update_step_result(entry, obstacle=waited_for)
+        self._update_step_result(entry, obstacle=waited_for.obstacle, blocker=waited_for.blocker)
         return True
+
+    def _name_blocker(self, pod: Pod) -> str:
+        tracker = self._measured.tracker
+        return tracker.get_workload_readiness(pod)[0] or tracker.name_workload(pod)
+
+    async def _explain_blocker(self, entry: int) -> None:
+        """Adds why the workload lacks the replicas that its PodDisruptionBudget waits for."""
+        step = self.results[entry]
+        replicas = self._measured.tracker.workloads.get(step.blocker)
+        if replicas is not None and (gap := replicas.gap) is not None:
+            await self._explain_pod_scheduling(replicas)
+            if causes := list_availability_gap_causes(gap):
+                obstacle = f"{step.obstacle.removesuffix('.')}. A replica is missing: {causes[-1].text}"
+                self._update_step_result(entry, obstacle=obstacle)
 
     def _pod_exists(self, pod: Pod) -> bool:
         found = self._pods.get(pod.metadata.namespace, pod.metadata.name)
@@ -218,6 +236,7 @@ class AdminActionRunner:
         if not self._pod_exists(pod):
             return True
         name, namespace = pod.metadata.name, pod.metadata.namespace
+        self.evicted[self._measured.tracker.name_workload(pod)] = pod
         eviction = Eviction(metadata=ObjectMeta(name=name, namespace=namespace))
         try:
             await self._client.create_subresource(Pod, name, "eviction", eviction, namespace=namespace)
@@ -232,7 +251,7 @@ class AdminActionRunner:
             self._update_step_result(
                 entry,
                 obstacle=f"{object_reference(pod)} can't be evicted: {why}".strip(),
-                blocker=self._measured.tracker.get_workload_readiness(pod)[0],
+                blocker=self._name_blocker(pod),
             )
             return False
         self._record_destruction(pod, entry)
@@ -377,6 +396,16 @@ class AdminActionRunner:
                 return f"Other nodes have no room for its pods: they lack {resource}"
         return ""
 
+    async def _explain_why_drained_node_stays(self, name: str) -> str:
+        # A pod with a nodeName, or one that tolerates the cordon, can come back.
+        if returned := list(filter(is_movable, await self._list_pods_on_node(name))):
+            return f"These pods came back to it: {format_name_list([*map(object_reference, returned)])}"
+        if self._dormant and self._loaded.origin is not None:
+            others = [each for each in await self._client.list(Node) if each.metadata.name != name]
+            if crowded := list(find_crowded_out(self._loaded.origin, others, self._pods.list())):
+                return f"Other nodes have no room for the next Job of {format_name_list(crowded)}"
+        return ""
+
     async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
@@ -390,13 +419,8 @@ class AdminActionRunner:
         is_drained = await self._drain([name], entry, deadline)
         stuck = await self._wait_for_job_pods(pods, earlier, deadline) if removes and is_drained else ""
         is_recovered = await self._wait_for_recovery(losses, waiting, deadline) and not stuck
-        # A pod with a nodeName, or one that tolerates the cordon, can come back.
-        if (
-            removes
-            and is_drained
-            and (returned := list(filter(is_movable, await self._list_pods_on_node(name))))
-        ):
-            stuck = f"These pods came back to it: {format_name_list([*map(object_reference, returned)])}"
+        if removes and is_drained and (obstacle := await self._explain_why_drained_node_stays(name)):
+            stuck = obstacle
             is_recovered = False
         impacts = [await self._measure_impact(replicas, losses) for replicas in list(losses)]
         self._update_step_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))

@@ -30,7 +30,7 @@ _WAITS = [
 def stored(version: str, kind: str, name: str, meta: Mapping[str, Any] = {}, **fields: Any) -> Tree:
     scope = (
         {}
-        if kind in ("CSINode", "Namespace", "Node", "PersistentVolume", "StorageClass")
+        if kind in ("CSINode", "Namespace", "Node", "PersistentVolume", "StorageClass", *ADMISSION_KINDS)
         else {"namespace": "default"}
     )
     metadata = {"name": name, "uid": f"{kind}-{name}", "creationTimestamp": _STARTED, **scope, **meta}
@@ -199,7 +199,12 @@ def listed(*kinds: str, count: int | None = 0) -> Tree:
     return {"apiVersion": "v1", "kind": "List", LISTED_KINDS: dict.fromkeys(kinds, count), "items": []}
 
 
-COMPLETE = listed("LimitRange", "Namespace", "PodDisruptionBudget", "ResourceQuota")
+ADMISSION_KINDS = [
+    f"{effect}{kind}"
+    for effect in ("Mutating", "Validating")
+    for kind in ("WebhookConfiguration", "AdmissionPolicy", "AdmissionPolicyBinding")
+]
+COMPLETE = listed(*ADMISSION_KINDS, "LimitRange", "Namespace", "PodDisruptionBudget", "ResourceQuota")
 
 
 def write_dump(folder: Path, objects: Iterable[Tree]) -> Path:

@@ -20,6 +20,7 @@ from tests.simulation.questions.dumps import (
     mounting,
     node,
     simulator,
+    stored,
     write_dump,
     zonal_volume,
 )
@@ -54,7 +55,53 @@ def disk(**source: Any) -> list[Tree]:
     ]
 
 
+def with_conditions(**statuses: str) -> list[Tree]:
+    conditions = [{"type": name, "status": status} for name, status in {"Ready": "True", **statuses}.items()]
+    return [*WEB, *changed([node("b1", "b")], "status", conditions=conditions)]
+
+
+def restarted(at: str) -> list[Tree]:
+    ended = {"terminated": {"exitCode": 137, "finishedAt": at}}
+    status = {**WEB[-1]["status"]["containerStatuses"][0], "restartCount": 40, "lastState": ended}
+    return changed(WEB, "status", containerStatuses=[status])
+
+
+def reading(path: str) -> list[Tree]:
+    return deployment("web", ["a1"], volumes=[{"name": "v", "hostPath": {"path": path, "type": "Directory"}}])
+
+
+def autoscaler(name: str, least: int) -> Tree:
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
+    spec = {"minReplicas": least, "maxReplicas": least, "scaleTargetRef": target}
+    return stored("autoscaling/v2", "HorizontalPodAutoscaler", name, spec=spec)
+
+
+NEVER_PULLED = deployment("web", ["a1"], containers=[{**container("main", 500), "imagePullPolicy": "Never"}])
+IMAGES = [{"names": ["docker.io/library/main:latest"]}]
 DIFFERENCES = {
+    "node problem": (with_conditions(KernelDeadlock="True"), "unhealthy"),
+    "healthy conditions": (
+        with_conditions(KernelDeadlock="False", StorageReady="True", EtcdIsVoter="True"),
+        "",
+    ),
+    "node in deletion": (
+        [
+            *WEB,
+            *changed(
+                [node("b1", "b")], "metadata", deletionTimestamp="2026-01-01T00:00:00Z", finalizers=["a.b/c"]
+            ),
+        ],
+        "unhealthy",
+    ),
+    "recent restarts": (restarted("2025-12-31T23:55:00Z"), "unhealthy"),
+    "old restarts": (restarted("2025-12-01T00:00:00Z"), ""),
+    "image that is never pulled": (NEVER_PULLED, "node-files"),
+    "image that the node lists": ([*NEVER_PULLED, *changed([node("b1", "b")], "status", images=IMAGES)], ""),
+    "directory of one node": (reading("/mnt/models"), "node-files"),
+    "directory of every node": (reading("/etc/ssl"), ""),
+    "class that may be deleted": (deployment("web", ["a1"], priorityClassName="high"), "absent-object"),
+    "below the autoscaler's minimum": ([*WEB, autoscaler("web", 9)], "unlike-dump"),
+    "at the autoscaler's minimum": ([*WEB, autoscaler("web", 1)], ""),
     "none": (WEB, ""),
     "environment": (
         changed(WEB, "spec", containers=[{**container("main", 500), "env": [{"name": "A"}]}]),
@@ -138,3 +185,27 @@ def test_a_dump_includes_linked_folders_but_not_those_above_it(tmp_path: Path) -
     snapshot = Snapshot.load(tmp_path / "dump")
     assert len(snapshot.contents.nodes) == 2
     assert any(note.endswith(": above") for note in snapshot.notes)
+
+
+@pytest.mark.parametrize(
+    ("cpu", "parallelism", "nodes"), [("1", 1, 1), ("2", 1, 2), ("1", 2, 2), ("9", 1, 1)]
+)
+def test_a_cron_job_keeps_the_room_that_it_had(
+    cpu: str, parallelism: int, nodes: int, tmp_path: Path
+) -> None:
+    containers = [{"name": "main", "image": "main", "resources": {"limits": {"cpu": cpu}}}]
+    job = {
+        "parallelism": parallelism,
+        "template": {"spec": {"restartPolicy": "Never", "containers": containers}},
+    }
+    nightly = stored(
+        "batch/v1", "CronJob", "nightly", spec={"schedule": "0 23 * * *", "jobTemplate": {"spec": job}}
+    )
+    answer = find_fewest_nodes(simulator(tmp_path, [*BASE, *WEB, nightly]))
+    assert answer.summary == f"{nodes} of 2 nodes hold all pods."
+
+
+def test_a_blocked_drain_blames_the_workload_that_does_not_terminate(tmp_path: Path) -> None:
+    held = changed(deployment("web", ["b1", "a1"]), "metadata", finalizers=["example.com/hold"])
+    answer = survive(tmp_path, [*BASE[:3], *held, budget("web")])
+    assert [row[:2] for row in answer.rows] == [("deployment/web", "blocked drain of a1")]

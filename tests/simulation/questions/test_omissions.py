@@ -12,6 +12,7 @@ from kube.simulation.questions.headroom import compute_headroom
 from kube.simulation.questions.survival import check_workloads_survive_outages
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from tests.simulation.questions.dumps import (
+    ADMISSION_KINDS,
     CONTROL_PLANE,
     Tree,
     budget,
@@ -34,7 +35,7 @@ from tests.simulation.scenario.objects import pod_spec, workload
 pytestmark = pytest.mark.long
 
 NODES = [node("a1", "a"), node("b1", "b"), node("b2", "b")]
-NAMESPACES = listed("Namespace")
+NAMESPACES = listed("Namespace", *ADMISSION_KINDS)
 WITHOUT_QUOTA = [*NODES, *deployment("web", ["a1", "b1"]), budget("web")]
 HEALTHY = [*WITHOUT_QUOTA, quota()]
 LIMITS = [quota(), limit_range(), NAMESPACES]
@@ -130,7 +131,7 @@ def test_running_jobs_keep_their_nodes(tmp_path: Path) -> None:
         (
             workload("new", priorityClassName="absent"),
             "unchecked",
-            "Not all could be checked: at least 0 replicas",
+            "Not all could be checked: it is not known how many replicas",
         ),
         (
             {
@@ -163,7 +164,7 @@ def test_leaving_out_what_refuses_a_new_workload_gives_no_yes(limits: list[Tree]
         simulator(tmp_path, [*WITHOUT_QUOTA, NAMESPACES, *(each for each in limits if each in LIMITS)]), path
     )
     assert (answer.outcome, reasons(answer)) == ("unchecked", {"no-quotas"})
-    assert answer.summary == "10 replicas of deployment/new fit, but quotas could not be checked."
+    assert answer.summary == "10 replicas of deployment/new fit, but quotas or policies could not be checked."
 
 
 def test_leaving_out_the_quota_that_refuses_replacements_gives_no_yes(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from kube.apimachinery.time import to_seconds
 from kube.apiserver.storage.codec import Codec
 from kube.kubelet.config import KubeletConfig
 from kube.simulation.scenario.inputs.siblings import Siblings
+from kube.simulation.scenario.names import format_reference
 from kube.snapshots.marks import STAND_IN
 from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import KeyValue
@@ -36,6 +37,8 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
     siblings: Siblings
     present_kinds: frozenset[type]
     """The kinds that have objects other than stand-ins."""
+    min_replicas: dict[str, int]
+    """The minimum of each autoscaled workload. It stays known when a scenario leaves the autoscaler out."""
 
     @classmethod
     def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
@@ -50,6 +53,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
             notes=tuple(notes),
             siblings=Siblings(stored.values()),
             present_kinds=present,
+            min_replicas=find_min_replicas(stored.values()),
         )
 
     def objects_of_kind(self, kind: type[T]) -> list[T]:
@@ -98,6 +102,18 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         contents = self.snapshot.contents
         keys = tuple(kv for kv in contents.keys if kv.key in stored or kv.key not in self.stored)
         return replace(self, snapshot=Snapshot(replace(contents, keys=keys)), stored=stored)
+
+
+def find_min_replicas(objects: Iterable[Any]) -> dict[str, int]:
+    """Maps the target of each HorizontalPodAutoscaler, of any version, to its ``minReplicas``."""
+    found = {}
+    for obj in objects:
+        if obj.kind == "HorizontalPodAutoscaler" and obj.api_version.startswith("autoscaling/"):
+            target = obj.spec.scale_target_ref
+            found[format_reference(obj.metadata.namespace, target.kind, target.name)] = (
+                obj.spec.min_replicas or 1
+            )
+    return found
 
 
 def register_crd_resources(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:

@@ -16,7 +16,7 @@ def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:
     accepted = {NOT_ASKED}
     for entry in entries:
         if entry.outcome == "unchecked":
-            accepted.update(entry.reasons if entry.accepted else ())
+            accepted.update(entry.reasons if entry.accepted else entry.accepted_reasons)
             for reason, detail in entry.reasons.items():
                 names[reason].setdefault(entry.workload or entry.subject, detail)
     names.pop(NOT_ASKED, None)
@@ -30,6 +30,7 @@ def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:
         lines.append(
             f"{state} [{reason}]: {_EXPLANATIONS[reason]}: {format_name_list(listed)}".removesuffix(": ")
         )
-    if remaining := [reason for reason in names if reason not in accepted and reason in ACCEPTABLE_REASONS]:
+    remaining = [reason for reason in names if reason not in accepted]
+    if remaining and NOT_TRIED not in remaining:
         lines.append(f"To get a verdict on the rest, add --accept {','.join(remaining)}")
     return lines
