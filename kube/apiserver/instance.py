@@ -35,6 +35,7 @@ from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.follower import PolicyWatcher
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.apiserver.bootstrap.direct_write import store_bootstrap_object
 from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.master_leases import MasterLeases
 from kube.apiserver.bootstrap.objects import Add, DefaultObjectBootstrapper
@@ -44,7 +45,15 @@ from kube.apiserver.coordination.session import REVOKE_TIMEOUT_SECONDS, KeepAliv
 from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
-from kube.apiserver.endpoints.filters import Filter, FilterChain
+from kube.apiserver.endpoints.filters import (
+    AccessFilters,
+    Filter,
+    FilterChain,
+    LimitFilters,
+    ReportingFilters,
+    RequestRouter,
+    iter_filters,
+)
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
@@ -226,7 +235,9 @@ class ApiServerInstance:
         add: Add = client.create
         if self._auditor is None:
             add = partial(
-                self.backend.store_bootstrap_object,
+                store_bootstrap_object,
+                self.backend,
+                self.table,
                 user=loopback_user(),
                 field_manager=field_manager_for_user(loopback_user()),
             )
@@ -455,21 +466,12 @@ class ApiServerInstance:
             parts.push_async_callback(self._conversions.aclose)
             await self.stop_http()
 
-    def _create_http_server(self) -> "server.Server":
+    def _create_request_router(self) -> RequestRouter:
         options = self.options
-        services = self.stores["apiregistration.k8s.io", "apiservices"].storage
-        server_metrics.add_server_metrics(self.metrics, services, self.factory.object_counts)
         interceptor = self._interceptor
         backend = self.backend if interceptor is None else InterceptedBackend(self.backend, interceptor)
-        test_bench: list[Filter] = []
-        if interceptor is not None:
-            test_bench.append(interceptor.filter)
-        if self._routes:
-            test_bench.append(partial(bench_routes.serve_testbench_routes, self._routes, self.authorizer))
-        chain = FilterChain(
-            authenticator=self.access.authenticator,
-            authorizer=self.authorizer,
-            table=self.table,
+        return RequestRouter(
+            self.table,
             extension_server=self._aggregator.get_extension_server,
             resources=ResourceRequestHandler(
                 backend,
@@ -496,27 +498,46 @@ class ApiServerInstance:
                 features=options.features,
             ),
             metrics=self._requests,
-            access=AuthnAuthzMetrics(self.metrics, self._clock),
-            flows=FlowController(
-                CachedObjectReader(
-                    self.stores["flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"]
-                ),
-                CachedObjectReader(self.stores["flowcontrol.apiserver.k8s.io", "flowschemas"]),
-                client=TypedClient(self.transport(loopback_user()), resources=self.table),
-                tasks=self._tasks,
-                clock=self._clock,
-                metrics=self.metrics,
-                seats=options.tuning.total_inflight_limit,
-            ),
+        )
+
+    def _create_filter_chain(self) -> FilterChain:
+        options = self.options
+        router = self._create_request_router()
+        access_metrics = AuthnAuthzMetrics(self.metrics, self._clock)
+        flows = FlowController(
+            CachedObjectReader(self.stores["flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"]),
+            CachedObjectReader(self.stores["flowcontrol.apiserver.k8s.io", "flowschemas"]),
+            client=TypedClient(self.transport(loopback_user()), resources=self.table),
+            tasks=self._tasks,
+            clock=self._clock,
+            metrics=self.metrics,
+            seats=options.tuning.total_inflight_limit,
+        )
+        test_bench: list[Filter] = []
+        if self._interceptor is not None:
+            test_bench.append(self._interceptor.filter)
+        if self._routes:
+            test_bench.append(partial(bench_routes.serve_testbench_routes, self._routes, self.authorizer))
+        filters = iter_filters(
+            ReportingFilters(self._requests, access_metrics, self._clock),
+            AccessFilters(self.access.authenticator, self.authorizer, access_metrics, options.features),
+            LimitFilters(flows, self._requests, self._clock, options.tuning),
+            router,
+            auditor=self._auditor,
+            trace=None if self._causes.tracer is None else partial(traces.trace_request, self._causes.tracer),
+            test_bench=test_bench,
             tuning=options.tuning,
             features=options.features,
-            clock=self._clock,
-            chance=self._rng,
-            causes=self._causes,
-            auditor=self._auditor,
-            test_bench=test_bench,
-            trace=None if self._causes.tracer is None else partial(traces.trace_request, self._causes.tracer),
         )
+        return FilterChain(
+            filters, router.dispatch, stopwatch=access_metrics.stopwatch, rng=self._rng, causes=self._causes
+        )
+
+    def _create_http_server(self) -> "server.Server":
+        options = self.options
+        services = self.stores["apiregistration.k8s.io", "apiservices"].storage
+        server_metrics.add_server_metrics(self.metrics, services, self.factory.object_counts)
+        chain = self._create_filter_chain()
         names = (options.host, advertised_address(options.host), *options.cert_sans)
         given = options.serving_certificate
         current = AutoRenewingKeyPair(

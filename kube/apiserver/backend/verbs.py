@@ -13,9 +13,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
-from kube.apimachinery.meta.accessor import ApiObject, with_metadata
-from kube.apimachinery.serializer import encode
-from kube.apimachinery.time import time_from_unix_seconds
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
 from kube.apiserver.authorization.interface import Authorizer
@@ -28,10 +26,8 @@ from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context, RequestTelemetry
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Connecter, Registry, Result
-from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import EventSink, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
-from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.concurrency.tasks import TaskOwner
@@ -46,16 +42,8 @@ else:
 
 MIN_WATCH_SECONDS: Final = 1800.0
 """Upstream's --min-request-timeout. A watch without timeoutSeconds lasts one to two times this long."""
-_GROUPS_OF_CONSTANT_DEFAULTS: Final = ("rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io")
-"""The server's other objects, such as IPAddresses and APIServices, follow from what users create."""
 _VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
-
-
-@memoize(8, keep=True)
-def _get_prepared_default_objects(_: EnabledFeatureGates) -> dict[tuple[bytes, str], ApiObject]:
-    """Returns the default objects with their defaults and managed fields, which are the same in every cluster."""
-    return {}
 
 
 class VerbDispatcher:
@@ -101,10 +89,10 @@ class VerbDispatcher:
     ) -> Result:
         if request.verb not in _VERBS:
             raise method_not_allowed()
-        ctx = self._build_context(request, user, warnings, manager, observation)
+        ctx = self.build_context(request, user, warnings, manager, observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, request.verb)
-        target = self._get_served_resource_context(request.resource, request.subresource)
+        target = self.get_served_resource_context(request.resource, request.subresource)
         if request.resource.deprecation:
             warnings.append(request.resource.deprecation)
         _check_verb_and_scope(target, ctx)
@@ -150,30 +138,6 @@ class VerbDispatcher:
             if warnings and self._features is not LATEST:
                 warnings[:] = wording.adapt_warnings_to_version(warnings, self._features)
 
-    async def store_bootstrap_object(self, obj: ApiObject, user: UserInfo, field_manager: str) -> None:
-        """Stores one of the default objects that the server creates at startup. Raises ApiError (409).
-
-        Admission and validation are skipped to speed up the start, since there are about 200 default objects.
-        Tests validate them instead.
-        """
-        resource = self._registry.table.by_api_version(obj.api_version, obj.kind)
-        assert resource is not None
-        request = Request(verb="create", resource=resource)
-        ctx = self._build_context(request, user, [], field_manager, None)
-        target = self._get_served_resource_context(resource, "")
-        assert isinstance(target.rest, Store)
-        try:
-            is_constant = resource.group in _GROUPS_OF_CONSTANT_DEFAULTS
-            known = _get_prepared_default_objects(self._features) if is_constant else {}
-            key = encode(obj) if is_constant else b"", field_manager
-            if key not in known:
-                known[key] = await target.set_defaults_and_managed_fields(ctx, None, obj)
-            time = time_from_unix_seconds(ctx.now)
-            entries = tuple(replace(each, time=time) for each in known[key].metadata.managed_fields)
-            await target.rest.add(ctx, with_metadata(known[key], "managed_fields", entries))
-        except STORE_FAILURES as error:
-            raise store_error_to_api_error(error, request) from error
-
     async def watch(
         self,
         request: Request,
@@ -183,10 +147,10 @@ class VerbDispatcher:
         is_permitted: bool = False,
         observation: RequestTelemetry | None = None,
     ) -> WatchHandle:
-        ctx = self._build_context(request, user, [], "", observation)
+        ctx = self.build_context(request, user, [], "", observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, "watch")
-        target = self._get_served_resource_context(request.resource, request.subresource)
+        target = self.get_served_resource_context(request.resource, request.subresource)
         target.require_supported_verb("watch")
         asked = request.options
         options = WatchOptions(
@@ -212,9 +176,9 @@ class VerbDispatcher:
         self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None
     ) -> Any:
         warnings = None if observation is None else observation.connect_warnings
-        ctx = self._build_context(request, user, [] if warnings is None else warnings, "", observation)
+        ctx = self.build_context(request, user, [] if warnings is None else warnings, "", observation)
         await authorize(self._authorizer, ctx, request.verb)
-        target = self._get_served_resource_context(request.resource, request.subresource)
+        target = self.get_served_resource_context(request.resource, request.subresource)
         if request.verb not in target.verbs or not isinstance(target.rest, Connecter):
             raise method_not_allowed()
         options, resource = request.body, request.resource.subresource(request.subresource)
@@ -226,7 +190,7 @@ class VerbDispatcher:
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
 
-    def _get_served_resource_context(self, resource: Resource, subresource: str) -> ServedResourceContext:
+    def get_served_resource_context(self, resource: Resource, subresource: str) -> ServedResourceContext:
         """Returns the cached ``ServedResourceContext`` for a resource and subresource. Raises ApiError (404)."""
         if self._targets_revision != self._registry.revision:
             self._targets.clear()
@@ -242,7 +206,7 @@ class VerbDispatcher:
             )
         return target
 
-    def _build_context(
+    def build_context(
         self,
         request: Request,
         user: UserInfo,

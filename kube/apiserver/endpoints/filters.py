@@ -1,4 +1,4 @@
-"""The filters that every HTTP request passes through, in the order listed in ``FilterChain``.
+"""The filters that every HTTP request passes through, in the order listed in ``iter_filters``.
 
 Each filter either calls the rest of the chain or returns its own response. Upstream:
 k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. In-process components skip the filters and call the
@@ -7,7 +7,7 @@ backend directly.
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final, Protocol
@@ -125,85 +125,73 @@ Inner = Callable[[RequestState], Awaitable[HandlerResponse]]
 Filter = Callable[[Inner, RequestState], Awaitable[HandlerResponse]]
 
 
+def iter_filters(
+    reporting: "ReportingFilters",
+    access: "AccessFilters",
+    limits: "LimitFilters",
+    router: "RequestRouter",
+    *,
+    auditor: "Auditor | None" = None,
+    trace: Filter | None = None,
+    test_bench: Sequence[Filter] = (),
+    tuning: Tuning = DEFAULT_TUNING,
+    features: EnabledFeatureGates = LATEST,
+) -> Iterator[Filter]:
+    """Yields a server's filters in the order in which a request passes them. Raises ConfigurationError."""
+    # These also see the responses that errors are converted to.
+    yield reporting.record_metrics
+    if tuning.strict_transport_security_directives:
+        yield partial(_add_hsts_header, "; ".join(tuning.strict_transport_security_directives))
+    if "APIResponseCompression" not in features:
+        yield _prevent_compression
+    if auditor is not None:
+        yield partial(_audit_response, auditor)
+    if "CBORServingAndStorage" in features:
+        _require_cbor_package()
+        yield partial(_respond_in_cbor, router)
+
+    yield reporting.convert_errors_to_responses
+    yield limits.apply_timeout
+    if tuning.cors_allowed_origins:
+        yield partial(_apply_cors, cors.CorsPolicy(tuning.cors_allowed_origins))
+    yield access.authenticate
+    if auditor is not None:
+        yield partial(_begin_audit_record, auditor)
+    yield access.apply_impersonation
+
+    # From here on, the request's user is final.
+    yield from test_bench
+    yield limits.apply_backpressure
+    if tuning.enable_priority_and_fairness:
+        yield limits.apply_flow_control
+    else:
+        slots = max_in_flight.MaxInFlight(tuning.max_requests_inflight, tuning.max_mutating_requests_inflight)
+        yield partial(limits.limit_in_flight, slots)
+    if trace is not None:
+        yield trace
+    yield access.authorize
+    if "CBORServingAndStorage" in features:
+        yield partial(_decode_cbor, router)
+
+
 class FilterChain:
-    """Handles HTTP requests by running them through the filters. Each server has one instance."""
+    """Passes HTTP requests through the filters, and then to ``dispatch``. Each server has one instance."""
 
     def __init__(
         self,
+        filters: Iterable[Filter],
+        dispatch: Inner,
         *,
-        authenticator: RequestAuthenticator,
-        authorizer: Authorizer,
-        table: ResourceTable,
-        extension_server: FindServer,
-        resources: ResourceRequestHandler,
-        paths: NonResourcePathHandler,
-        metrics: RequestMetrics,
-        access: AuthnAuthzMetrics,
-        flows: FlowController,
-        clock: Clock,
-        chance: SeededRandom,
+        stopwatch: Callable[[], float],
+        rng: SeededRandom,
         causes: CauseFactory,
-        auditor: "Auditor | None" = None,
-        trace: Filter | None = None,
-        test_bench: Sequence[Filter] = (),
-        tuning: Tuning = DEFAULT_TUNING,
-        features: EnabledFeatureGates = LATEST,
     ) -> None:
-        self._authenticator = authenticator
-        self._authorizer = authorizer
-        self._impersonator = Impersonator(authorizer, features)
-        self._table = table
-        self._extension_server = extension_server
-        self._resources = resources
-        self._paths = paths
-        self._metrics = metrics
-        self._access = access
-        self._flows = flows
-        self._clock = clock
-        self._rng = chance
+        self._stopwatch = stopwatch
+        self._rng = rng
         self._causes = causes
-        self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
-        limit: Filter = self._apply_flow_control
-        if not tuning.enable_priority_and_fairness:
-            slots = max_in_flight.MaxInFlight(
-                tuning.max_requests_inflight, tuning.max_mutating_requests_inflight
-            )
-            limit = partial(self._limit_in_flight, slots)
-        self._log = get_logger(__name__)
-        has_cbor = "CBORServingAndStorage" in features
-        if has_cbor and find_spec("cbor2") is None:
-            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: only for this message
-
-            raise ConfigurationError(
-                f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"
-            )
-        filters: list[Filter | None] = [
-            self._record_metrics,
-            partial(_add_hsts_header, "; ".join(hsts))
-            if (hsts := tuning.strict_transport_security_directives)
-            else None,
-            None if "APIResponseCompression" in features else _prevent_compression,
-            None if auditor is None else partial(_audit_response, auditor),
-            self._respond_in_cbor if has_cbor else None,
-            self._convert_errors_to_responses,
-            self._apply_timeout,
-            partial(_apply_cors, cors.CorsPolicy(origins))
-            if (origins := tuning.cors_allowed_origins)
-            else None,
-            self._authenticate,
-            None if auditor is None else partial(_begin_audit_record, auditor),
-            self._apply_impersonation,
-            *test_bench,
-            self._apply_backpressure,
-            limit,
-            trace,
-            self._authorize,
-            self._decode_cbor if has_cbor else None,
-        ]
-        self._chain: Inner = self._dispatch
-        for each in reversed(filters):
-            if each is not None:
-                self._chain = partial(each, self._chain)
+        self._chain = dispatch
+        for each in reversed(list(filters)):
+            self._chain = partial(each, self._chain)
 
     async def handle(self, request: HttpRequest) -> HandlerResponse:
         """Handles one request. All errors except CancelledError become responses."""
@@ -211,7 +199,7 @@ class FilterChain:
         IS_LENGTHY.set(False)
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
-        request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._access.stopwatch))
+        request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._stopwatch))
         exchange = RequestState(request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)])
         with because(self._causes.create_root_cause(f"{request.method} {request.path}")):
             response = await self._chain(exchange)
@@ -220,7 +208,17 @@ class FilterChain:
             response.headers += warning_headers(exchange.warnings)
         return response
 
-    async def _record_metrics(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+
+class ReportingFilters:
+    """The filters that report a request's outcome, in the metrics and to the client."""
+
+    def __init__(self, metrics: RequestMetrics, access: AuthnAuthzMetrics, clock: Clock) -> None:
+        self._metrics = metrics
+        self._access = access
+        self._clock = clock
+        self._log = get_logger(__name__)
+
+    async def record_metrics(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
         in_flight = self._metrics.increment_in_flight_gauge(info)
@@ -245,7 +243,7 @@ class FilterChain:
             )
         return response
 
-    async def _convert_errors_to_responses(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    async def convert_errors_to_responses(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Converts every exception to a response, usually a Status."""
         request, info = exchange.request, exchange.info
         try:
@@ -268,7 +266,80 @@ class FilterChain:
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
             return await _error_response(request, internal_error(_PANIC_MESSAGE))
 
-    async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+
+class AccessFilters:
+    """The filters that identify the user, and decide whether the user may make the request."""
+
+    def __init__(
+        self,
+        authenticator: RequestAuthenticator,
+        authorizer: Authorizer,
+        metrics: AuthnAuthzMetrics,
+        features: EnabledFeatureGates = LATEST,
+    ) -> None:
+        self._authenticator = authenticator
+        self._authorizer = authorizer
+        self._impersonator = Impersonator(authorizer, features)
+        self._metrics = metrics
+
+    async def authenticate(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+        request = exchange.request
+        authorization = request.header("Authorization")
+        if request.upgrade == "websocket" and not authorization:
+            authorization = pop_subprotocol_token(request.headers)
+        credentials = Credentials(
+            request.certificate, authorization, request.path, exchange.warnings, request.headers
+        )
+        began = self._metrics.stopwatch()
+        try:
+            user = await self._authenticator.authenticate(credentials)
+        except ApiError:
+            self._metrics.record_authn_failure(credentials, began)
+            raise
+        request.is_authenticated = True
+        self._metrics.record_authn_success(user.username, began)
+        if authorization:
+            credentials.warn_if_token_ignored()
+        try:
+            return await inner(replace(exchange, user=user))
+        except AuthorizationDeniedError as error:
+            if user.username == ANONYMOUS and request.is_from_loopback:
+                # The message must match upstream's exactly, so put the hint in the details.
+                error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
+            raise
+
+    async def apply_impersonation(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+        request = exchange.request
+        if has_impersonation(request.headers):
+            asked = build_request_attributes(exchange.user, exchange.info)
+            found = await self._impersonator.impersonate(request.headers, asked)
+            if found is not None:
+                exchange = replace(exchange, user=found.user)
+                if request.audit is not None:
+                    request.audit.record_impersonation(found.user, found.constraint)
+        return await inner(exchange)
+
+    async def authorize(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+        """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""
+        if exchange.request.audit is not None:
+            exchange.request.audit.is_decided = True
+        asked = build_request_attributes(exchange.user, exchange.info)
+        await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
+        return await inner(exchange)
+
+
+class LimitFilters:
+    """The filters that limit how long a request runs, and how many run at once."""
+
+    def __init__(
+        self, flows: FlowController, metrics: RequestMetrics, clock: Clock, tuning: Tuning = DEFAULT_TUNING
+    ) -> None:
+        self._flows = flows
+        self._metrics = metrics
+        self._clock = clock
+        self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
+
+    async def apply_timeout(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         if "timeout" in exchange.request.query:
             seconds = _request_timeout(exchange.request, self._timeout)
             exchange.observation.deadline = self._clock.monotonic() + seconds
@@ -283,44 +354,7 @@ class FilterChain:
             finally:
                 WRITE_TIMEOUT.reset(token)
 
-    async def _authenticate(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        request = exchange.request
-        authorization = request.header("Authorization")
-        if request.upgrade == "websocket" and not authorization:
-            authorization = pop_subprotocol_token(request.headers)
-        credentials = Credentials(
-            request.certificate, authorization, request.path, exchange.warnings, request.headers
-        )
-        began = self._access.stopwatch()
-        try:
-            user = await self._authenticator.authenticate(credentials)
-        except ApiError:
-            self._access.record_authn_failure(credentials, began)
-            raise
-        request.is_authenticated = True
-        self._access.record_authn_success(user.username, began)
-        if authorization:
-            credentials.warn_if_token_ignored()
-        try:
-            return await inner(replace(exchange, user=user))
-        except AuthorizationDeniedError as error:
-            if user.username == ANONYMOUS and request.is_from_loopback:
-                # The message must match upstream's exactly, so put the hint in the details.
-                error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
-            raise
-
-    async def _apply_impersonation(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        request = exchange.request
-        if has_impersonation(request.headers):
-            asked = build_request_attributes(exchange.user, exchange.info)
-            found = await self._impersonator.impersonate(request.headers, asked)
-            if found is not None:
-                exchange = replace(exchange, user=found.user)
-                if request.audit is not None:
-                    request.audit.record_impersonation(found.user, found.constraint)
-        return await inner(exchange)
-
-    async def _apply_backpressure(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    async def apply_backpressure(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Delays a write while the cluster has a backlog, but never so long that it would time out.
 
         This precedes flow control, so that waiting writes occupy no seats.
@@ -339,7 +373,7 @@ class FilterChain:
             exchange.observation.waited += self._clock.monotonic() - arrived
         return await inner(exchange)
 
-    async def _apply_flow_control(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    async def apply_flow_control(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Applies API Priority and Fairness to the request."""
         if exchange.info.subresource in _LONG_RUNNING:
             return await inner(exchange)
@@ -360,7 +394,7 @@ class FilterChain:
             response.body = self._flows.count_chunks_toward_work_limit(flow, response.body)
         return response
 
-    async def _limit_in_flight(
+    async def limit_in_flight(
         self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: RequestState
     ) -> HandlerResponse:
         """Applies the max-in-flight limit, which is used when priority and fairness is disabled."""
@@ -377,35 +411,26 @@ class FilterChain:
         exchange.headers.append(("Retry-After", "1"))
         return text_response(HTTP_TOO_MANY_REQUESTS, "Too many requests, please try again later.\n")
 
-    async def _authorize(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""
-        if exchange.request.audit is not None:
-            exchange.request.audit.is_decided = True
-        asked = build_request_attributes(exchange.user, exchange.info)
-        await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
-        return await inner(exchange)
 
-    async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        if self._is_local_api_object_request(exchange):
-            cbor.negotiate(exchange.request)
-        response = await inner(exchange)
-        if exchange.request.transcode is not None:
-            await cbor.encode_response(response)
-        return response
+class RequestRouter:
+    """The end of the chain, which finds the handler of an authorized request."""
 
-    async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
-        if self._is_local_api_object_request(exchange):
-            await cbor.decode_body(exchange.request)
-        return await inner(exchange)
+    def __init__(
+        self,
+        table: ResourceTable,
+        *,
+        extension_server: FindServer,
+        resources: ResourceRequestHandler,
+        paths: NonResourcePathHandler,
+        metrics: RequestMetrics,
+    ) -> None:
+        self._table = table
+        self._extension_server = extension_server
+        self._resources = resources
+        self._paths = paths
+        self._metrics = metrics
 
-    def _is_local_api_object_request(self, exchange: RequestState) -> bool:
-        """Returns whether this server itself decodes and encodes the API objects of the request."""
-        info = exchange.info
-        root, group, version, *_ = (*info.path.strip("/").split("/"), "", "")
-        is_local = root == "api" or (root == "apis" and self._extension_server(group, version) is None)
-        return is_local and info.subresource not in _LONG_RUNNING and not exchange.request.upgrade
-
-    async def _dispatch(self, exchange: RequestState) -> HandlerResponse:
+    async def dispatch(self, exchange: RequestState) -> HandlerResponse:
         """Routes the request to an extension server, a non-resource path handler, or a local resource."""
         request, info, user = exchange.request, exchange.info, exchange.user
         if not info.is_resource_request:
@@ -428,6 +453,37 @@ class FilterChain:
             self._metrics.record_deprecated_use(route.resource, info.subresource)
         request.served = True
         return await self._resources.handle(request, info, route, user, exchange.warnings)
+
+    def is_local_api_object_request(self, exchange: RequestState) -> bool:
+        """Returns whether this server itself decodes and encodes the API objects of the request."""
+        info = exchange.info
+        root, group, version, *_ = (*info.path.strip("/").split("/"), "", "")
+        is_local = root == "api" or (root == "apis" and self._extension_server(group, version) is None)
+        return is_local and info.subresource not in _LONG_RUNNING and not exchange.request.upgrade
+
+
+def _require_cbor_package() -> None:
+    if find_spec("cbor2") is None:
+        from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: only for this message
+
+        raise ConfigurationError(
+            f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"
+        )
+
+
+async def _respond_in_cbor(router: RequestRouter, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    if router.is_local_api_object_request(exchange):
+        cbor.negotiate(exchange.request)
+    response = await inner(exchange)
+    if exchange.request.transcode is not None:
+        await cbor.encode_response(response)
+    return response
+
+
+async def _decode_cbor(router: RequestRouter, inner: Inner, exchange: RequestState) -> HandlerResponse:
+    if router.is_local_api_object_request(exchange):
+        await cbor.decode_body(exchange.request)
+    return await inner(exchange)
 
 
 async def _apply_cors(policy: "cors.CorsPolicy", inner: Inner, exchange: RequestState) -> HandlerResponse:

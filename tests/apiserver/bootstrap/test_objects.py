@@ -14,6 +14,7 @@ from kube.apiserver.aggregator.api_services import local_api_services
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_rbac_objects
+from kube.apiserver.bootstrap.direct_write import store_bootstrap_object
 from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.objects import NAMESPACES, DefaultObjectBootstrapper
 from kube.apiserver.flowcontrol import default_objects as flow_control
@@ -55,8 +56,8 @@ async def test_default_objects_are_stored_as_if_a_client_had_created_them(server
     for obj in {type(obj): obj for obj in default_rbac_objects()}.values():
         created = await client.create(obj)
         twin = replace(obj, metadata=replace(obj.metadata, name="twin"))
-        await server.verbs.store_bootstrap_object(
-            twin, loopback_user(), field_manager_for_user(loopback_user())
+        await store_bootstrap_object(
+            server.verbs, server.table, twin, loopback_user(), field_manager_for_user(loopback_user())
         )
         added = await client.get(type(obj), "twin", namespace=obj.metadata.namespace)
         own = {name: getattr(created.metadata, name) for name in ("name", "uid", "resource_version")}

@@ -20,7 +20,14 @@ from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
-from kube.apiserver.endpoints.filters import FilterChain
+from kube.apiserver.endpoints.filters import (
+    AccessFilters,
+    FilterChain,
+    LimitFilters,
+    ReportingFilters,
+    RequestRouter,
+    iter_filters,
+)
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.paths import NonResourcePathHandler
@@ -66,7 +73,7 @@ class Api:
 
     session: aiohttp.ClientSession
     url: str
-    front: FilterChain
+    backend: VerbDispatcher
     policy: RbacPolicy
     health: HealthChecks
     http: HttpServer
@@ -110,12 +117,13 @@ async def api(server, admission) -> AsyncIterator[Api]:
     def remote() -> RemoteKubelets:
         return RemoteKubelets(pods, TlsConfig)
 
-    front = FilterChain(
-        authenticator=RequestAuthenticator(
-            CertificateAuthenticator(clock, Metrics()), BearerAuthenticator(StaticTokenAuthenticator(TOKENS))
-        ),
-        authorizer=authorizer,
-        table=server.table,
+    requests = RequestMetrics(metrics)
+    access = AuthnAuthzMetrics(metrics, clock)
+    authenticator = RequestAuthenticator(
+        CertificateAuthenticator(clock, Metrics()), BearerAuthenticator(StaticTokenAuthenticator(TOKENS))
+    )
+    router = RequestRouter(
+        server.table,
         extension_server=lambda group, version: None,
         resources=ResourceRequestHandler(
             backend,
@@ -134,25 +142,30 @@ async def api(server, admission) -> AsyncIterator[Api]:
             health,
             render_metrics,
         ),
-        metrics=RequestMetrics(metrics),
-        access=AuthnAuthzMetrics(metrics, clock),
-        flows=FlowController(
-            *(
-                CachedObjectReader(server.install(plural, FLOWS))
-                for plural in ("prioritylevelconfigurations", "flowschemas")
-            ),
-            client=server.client,
-            tasks=TaskOwner("conditions"),
-            clock=clock,
-            metrics=metrics,
+        metrics=requests,
+    )
+    flows = FlowController(
+        *(
+            CachedObjectReader(server.install(plural, FLOWS))
+            for plural in ("prioritylevelconfigurations", "flowschemas")
         ),
+        client=server.client,
+        tasks=TaskOwner("conditions"),
         clock=clock,
-        chance=chance,
-        causes=CauseFactory("h"),
+        metrics=metrics,
+    )
+    filters = iter_filters(
+        ReportingFilters(requests, access, clock),
+        AccessFilters(authenticator, authorizer, access),
+        LimitFilters(flows, requests, clock),
+        router,
+    )
+    front = FilterChain(
+        filters, router.dispatch, stopwatch=access.stopwatch, rng=chance, causes=CauseFactory("h")
     )
     http = HttpServer(front.handle, tls=None)
     await http.start()
     async with aiohttp.ClientSession() as session:
-        yield Api(session, http.url, front, policy, health, http, server)
+        yield Api(session, http.url, backend, policy, health, http, server)
     await http.stop()
     await backend.aclose()

@@ -212,7 +212,7 @@ async def test_every_answer_has_an_audit_id(api):
 
 async def test_a_writer_without_a_name_is_known_by_its_user_agent(api, monkeypatch):
     seen = []
-    backend = api.front._resources._backend
+    backend = api.backend
     call = backend.call
 
     async def spy(request, user, warnings, manager, **more):
@@ -244,7 +244,7 @@ async def test_a_request_that_takes_too_long_is_504(api, monkeypatch):
     async def stuck(*_, **more):
         await asyncio.Event().wait()
 
-    monkeypatch.setattr(api.front._resources._backend, "call", stuck)
+    monkeypatch.setattr(api.backend, "call", stuck)
     reply = await api.get(f"{CONFIG_MAPS}?timeout=20ms")
     assert (reply.status, reply.json["reason"]) == (504, "Timeout")
 
