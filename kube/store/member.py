@@ -7,11 +7,12 @@ meanwhile share the next disk sync.
 
 import asyncio
 import random
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.base.clock import Clock
 from kube.base.concurrency.cost import items_per_time_slice
@@ -78,6 +79,7 @@ class PruneCompactedRevisions(msgspec.Struct, frozen=True):
 Input: TypeAlias = (
     Delivery | PendingProposal | Tick | StartElection | TransferLeadership | PruneCompactedRevisions
 )
+InputHandlers: TypeAlias = Mapping[type, Callable[[Any], object]]
 
 
 class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -200,11 +202,26 @@ async def fsync_and_resume_member(member: "Member", syncer: Syncer) -> None:
         unsettled = member.resume_after_storage_sync()
 
 
-class Member:
-    """A Raft member.
+class _ReportedState:
+    """A member's state when it last notified its observer."""
 
-    A leader starts serving once it has applied a log entry from its own term, because it then has every
-    acknowledged write. ``serving_term`` is that term, or 0 if this member is not serving.
+    def __init__(self, machine: StateMachine, applied_term: int) -> None:
+        self.role = Role.FOLLOWER
+        self.leader = NO_NODE
+        self.applied_term = applied_term
+        self.machine = machine
+        self.members = machine.members
+
+
+class Member:
+    """A Raft member. Between calls, these invariants hold:
+
+    - ``machine`` is the result of the log up to ``applied_index``, whose entry has the term ``applied_term``.
+      These entries are committed, and synced to this member's storage.
+    - A snapshot from the leader replaces those three attributes at once, after it has been restored completely.
+    - ``serving_term`` is Raft's term if the member ``leads`` and has applied an entry of that term, because it
+      then has every acknowledged write. Otherwise it is 0.
+    - The member is ``unsettled`` exactly while ``_work`` is suspended. It then accepts no inputs.
     """
 
     def __init__(
@@ -217,7 +234,7 @@ class Member:
         observer: MemberObserver,
         clock: Clock,
         rng: random.Random,
-        handlers: Mapping[type, Callable[[Any], object]] | None = None,
+        handlers: InputHandlers | None = None,
     ) -> None:
         """Restores the state machine from the storage's snapshot. Log entries after the snapshot are applied
         again as Raft reports them committed.
@@ -231,26 +248,34 @@ class Member:
         self._proposals = proposals
         self._observer = observer
         self._clock = clock
+        self._disk = _as_wal_storage(storage)
+        self._handlers = self._build_input_handlers(handlers or {})
+
         snapshot = storage.snapshot()
         self.machine = run_to_completion(self._restore_incrementally(snapshot))
-        self._restoration: Generator[None, None, StateMachine] | None = None
-        self._restored: StateMachine | None = None
-        """The state machine that was restored from the leader's snapshot and is about to replace ``machine``."""
-        self.node = RawNode(config.raft, storage, rng, applied=snapshot.index)
-        self.raft: Raft = self.node.raft
         self.applied_index = snapshot.index
         self.applied_term = snapshot.term
-        self.leads = False
-        self.serving_term = 0
-        self._role = Role.FOLLOWER
-        self._leader = NO_NODE
-        self._machine = self.machine
-        self._members = self.machine.members
-        self._noticed_term = self.applied_term
         self.pruning = True
         """Whether compacted revisions may still be in memory. A ``PruneCompactedRevisions`` message frees them."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
-        self._handlers: dict[type, Callable[[Any], object]] = {
+        """The applied index at which the next snapshot is taken."""
+
+        self.node = RawNode(config.raft, storage, rng, applied=snapshot.index)
+        self.raft: Raft = self.node.raft
+        self.leads = False
+        self.serving_term = 0
+        self._reported = _ReportedState(self.machine, self.applied_term)
+
+        self._work: Iterator[None] = iter(())
+        """The latest run of ``_process_raft_ready``."""
+        self.unsettled = False
+        """Whether ``fsync_and_resume_member`` must be awaited before the member can handle more inputs."""
+        self._confirmed_reads: list[ReadState] = []
+        """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
+
+    def _build_input_handlers(self, additional: InputHandlers) -> InputHandlers:
+        """An input of any other type is a proposal, or a message for Raft."""
+        handlers: dict[type, Callable[[Any], object]] = {
             Tick: self._handle_tick,
             PruneCompactedRevisions: self._prune_compacted_versions,
             StartElection: lambda _: self.node.campaign(),
@@ -259,18 +284,12 @@ class Member:
             SnapshotDeliveryReport: lambda report: self.node.report_snapshot(
                 report.peer, delivered=report.delivered
             ),
-            **(handlers or {}),
+            **additional,
         }
-        self._disk = _as_wal_storage(storage)
         if self._disk is not None:
-            self._handlers[AppendEntries] = self._append_entries_if_disk_has_space
-            self._handlers[InstallSnapshot] = self._install_snapshot_unless_disk_full
-        self._ready: Ready | None = None
-        """The Ready that is waiting for a storage sync."""
-        self.unsettled = False
-        """Whether ``fsync_and_resume_member`` must be awaited before the member can handle more inputs."""
-        self._confirmed_reads: list[ReadState] = []
-        """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
+            handlers[AppendEntries] = self._append_entries_if_disk_has_space
+            handlers[InstallSnapshot] = self._install_snapshot_unless_disk_full
+        return handlers
 
     def _restore_incrementally(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
         now, min_ttl = self._clock.monotonic, self.config.min_lease_ttl
@@ -281,17 +300,6 @@ class Member:
                 )
             )
         return StateMachine(now, min_ttl)
-
-    def _restore_next_snapshot_batch(self, snapshot: Snapshot) -> None:
-        """Restores the next batch of keys from the leader's snapshot. The old state machine stays in use
-        until all keys are restored.
-        """
-        if self._restoration is None:
-            self._restoration = self._restore_incrementally(snapshot)
-        try:
-            next(self._restoration)
-        except StopIteration as end:
-            self._restoration, self._restored = None, end.value
 
     # ---- input
 
@@ -304,15 +312,17 @@ class Member:
         if self.unsettled:
             raise AssertionError(f"member {self.id} is still working")
         proposals: list[PendingProposal] = []
-        raft, handlers = self.raft, self._handlers
         for each in inputs:
             if type(each) is PendingProposal:
                 if each.owner is self and not each.future.done():
                     proposals.append(each)
+            elif type(each) in self._handlers:
+                self._handlers[type(each)](each)
             else:
-                handlers.get(type(each), raft.step)(each)
+                self.raft.step(each)  # type: ignore[arg-type]  # every other input has a handler
         dropped = self._propose(proposals) if proposals else None
-        self._process_raft_ready()
+        self._work = self._process_raft_ready()
+        next(self._work, None)
         self._notify_observer_of_changes()
         if dropped:
             self._observer.on_proposals_dropped(dropped)
@@ -322,36 +332,29 @@ class Member:
         """Continues the Raft processing that ``handle`` paused to wait for a disk sync. Returns True if the
         member must wait again.
         """
-        ready = self._ready
-        snapshot = None if ready is None else ready.snapshot
-        if snapshot is not None and self._restored is None and _is_large_snapshot(snapshot):
-            self._restore_next_snapshot_batch(snapshot)
-            if self._restored is None:
-                return True
-        self._ready, self.unsettled = None, False
-        if ready is not None:
-            self._process_raft_ready_after_fsync(ready)
-        self._process_raft_ready()
+        next(self._work, None)
         self._notify_observer_of_changes()
         return self.unsettled
 
     def _notify_observer_of_changes(self) -> None:
         """Notifies the observer of changes since the last call."""
         raft = self.raft
+        reported = self._reported
         if (
-            raft.role is not self._role
-            or raft.leader != self._leader
-            or self.applied_term != self._noticed_term
+            raft.role is not reported.role
+            or raft.leader != reported.leader
+            or self.applied_term != reported.applied_term
         ):
             self._update_leadership()
-        if self.machine is not self._machine:
-            self._machine = self.machine
+        if self.machine is not reported.machine:
+            reported.machine = self.machine
             self._observer.on_snapshot_installed(self)
-        if self.machine.members is not self._members:
-            before, self._members = self._members, self.machine.members
+        if self.machine.members is not reported.members:
+            before = reported.members
+            reported.members = self.machine.members
             # Compare by value, because restoring a snapshot creates a new table even if the members are the
             # same.
-            if before != self._members:
+            if before != reported.members:
                 self._observer.on_members_changed(self)
         watches = self.machine.watches
         if watches.failures:
@@ -411,66 +414,74 @@ class Member:
 
     # ---- processing Raft's output (Ready)
 
-    def _process_raft_ready(self) -> None:
-        """Processes Raft's batches of pending work (``Ready``) in order. Stops at the first batch that needs
-        a disk sync.
+    def _process_raft_ready(self) -> Iterator[None]:
+        """Takes each of Raft's batches of pending work (``Ready``) through three steps: persist, send, apply.
+
+        At a ``yield``, ``fsync_and_resume_member`` syncs the disk or lets other tasks run.
         """
-        node, storage, disk = self.node, self.storage, self._disk
-        end = self.applied_index + APPLY_BATCH_SIZE
-        while (ready := node.ready()) is not None:
+        storage = self.storage
+        disk = self._disk
+        resumed_at = self.applied_index
+        while (ready := self.node.ready()) is not None:
             snapshot = ready.snapshot
             if snapshot is not None:
                 storage.apply_snapshot(snapshot)
             if ready.must_sync:
                 storage.save(ready.hard_state, ready.entries, must_sync=True)
-            if (disk is not None and disk.has_unsynced_writes) or (
-                snapshot is not None and _is_large_snapshot(snapshot)
-            ):
-                self._process_raft_ready_before_fsync(ready)
-                return
+            is_large = snapshot is not None and _is_large_snapshot(snapshot)
+            must_wait = is_large or (disk is not None and disk.has_unsynced_writes)
+            if must_wait:
+                self.unsettled = True
+                ready = self._send_and_apply_before_fsync(ready)
+                yield
+            if snapshot is not None:
+                restored = yield from self._restore_leader_snapshot(snapshot)
+            self.unsettled = False
+
             if ready.messages:
                 self._transport.send(ready.messages)
-            if snapshot is not None or ready.read_states or self._confirmed_reads:
-                self._apply_ready(ready, ready.committed)
-            elif ready.committed:
+
+            if snapshot is not None:
+                self._install_raft_snapshot(snapshot, restored)
+            if ready.committed:
                 self._apply_committed_entries(ready.committed)
-            if not node.advance():
+            if ready.read_states or self._confirmed_reads:
+                self._unblock_reads_up_to_applied_index(ready.read_states)
+
+            has_more = self.node.advance()
+            if must_wait:  # other tasks have run, and may have given Raft more work
+                resumed_at = self.applied_index
+            elif not has_more:
                 break
-            if disk is not None and self.applied_index >= end:
-                self.unsettled = True  # many entries were applied, so let other tasks run and continue later
-                return
+            elif disk is not None and self.applied_index - resumed_at >= APPLY_BATCH_SIZE:
+                self.unsettled = True
+                yield
+                self.unsettled = False
+                resumed_at = self.applied_index
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
 
-    def _process_raft_ready_before_fsync(self, ready: Ready) -> None:
-        """Does the part of a Ready's work that need not wait for the disk sync.
+    def _send_and_apply_before_fsync(self, ready: Ready) -> Ready:
+        """Does the part of a Ready's work that need not wait for the disk sync, and returns the rest.
 
         A leader sends its new entries now, so that followers write them in parallel. Committed entries that
         are already on disk are applied.
         """
-        self._ready, self.unsettled = ready, True
+        unsent = ready.messages
         if ready.early:
-            self._transport.send(ready.messages)
+            self._transport.send(unsent)
+            unsent = []
         synced = _committed_entries_before(ready.committed, ready.entries)
         if synced:
             self._apply_committed_entries(synced)
+        return replace(ready, messages=unsent, committed=ready.committed[len(synced) :])
 
-    def _process_raft_ready_after_fsync(self, ready: Ready) -> None:
-        """Does the part of a ``Ready`` (a batch of Raft output) that had to wait for the disk sync."""
-        if not ready.early:
-            self._transport.send(ready.messages)
-        self._apply_ready(
-            ready, ready.committed[len(_committed_entries_before(ready.committed, ready.entries)) :]
-        )
-        self.node.advance()
-
-    def _apply_ready(self, ready: Ready, committed: list[Entry]) -> None:
-        if ready.snapshot is not None:
-            self._install_raft_snapshot(ready.snapshot)
-        if committed:
-            self._apply_committed_entries(committed)
-        if ready.read_states or self._confirmed_reads:
-            self._unblock_reads_up_to_applied_index(ready.read_states)
+    def _restore_leader_snapshot(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
+        """Yields between the batches of a large snapshot. The old state machine stays in use meanwhile."""
+        batches = self._restore_incrementally(snapshot)
+        if _is_large_snapshot(snapshot):
+            return (yield from batches)
+        return run_to_completion(batches)
 
     def _apply_committed_entries(self, entries: list[Entry]) -> None:
         """Applies committed entries, notifies the watches, and only then responds to the writers."""
@@ -535,11 +546,8 @@ class Member:
         for _, error in failures:
             self._observer.on_watch_sink_failed(error)
 
-    def _install_raft_snapshot(self, snapshot: Snapshot) -> None:
-        restored, self._restored = self._restored, None
-        self.machine = (
-            run_to_completion(self._restore_incrementally(snapshot)) if restored is None else restored
-        )
+    def _install_raft_snapshot(self, snapshot: Snapshot, restored: StateMachine) -> None:
+        self.machine = restored
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
         self._snapshot_due = snapshot.index + self.config.snapshot_entries
         self.pruning = True
@@ -565,8 +573,10 @@ class Member:
 
     def _update_leadership(self) -> None:
         raft = self.raft
-        other_leader = raft.leader != self._leader
-        self._role, self._noticed_term, self._leader = raft.role, self.applied_term, raft.leader
+        other_leader = raft.leader != self._reported.leader
+        self._reported.role = raft.role
+        self._reported.leader = raft.leader
+        self._reported.applied_term = self.applied_term
         leads = raft.role is Role.LEADER
         serving_term = raft.term if leads and self.applied_term == raft.term else 0
         if leads is self.leads and serving_term == self.serving_term:

@@ -257,9 +257,9 @@ async def test_a_large_snapshot_is_restored_in_portions_and_never_visible_in_par
         while member.machine.kv.revision < revision:
             kv = member.machine.kv
             assert len(kv.live) == (kv.revision - 1) * 100
-            turns += member._restoration is not None
+            turns += member.unsettled
             await asyncio.sleep(0)
-        assert turns >= 3
+        assert turns >= 4  # one before the first batch, and one after each
         serving = store.front.serving
         assert serving is not None
         assert member.machine.snapshot() == serving.machine.snapshot()
