@@ -4,7 +4,7 @@ It yields to the event loop after each time slice, and binds many pods concurren
 pods are scheduled again.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from socket import gethostname
 from typing import TYPE_CHECKING, Any, Final
 
@@ -290,36 +290,42 @@ class SchedulerActor(Actor[Message]):
         """Schedules pods until the time slice is used up, then lets other tasks run."""
         if self._consulting:
             return
-        core, stopwatch, took = self.core, self.context.system.stopwatch, self._metrics.algorithm.recent
-        waiting = self._bindings.waiting
-        now = self.context.clock.monotonic()
-        last = stopwatch()
-        more = True
-        while len(waiting) < MAX_CONCURRENT_BINDINGS:
-            instruction = core.schedule_one(now)
-            if instruction is None:
-                more = False
-                break
-            then, last = last, stopwatch()
-            took.append(last - then)
+        is_out_of_time = self._schedule_pods()
+        self._metrics.flush_observations()
+        self._bindings.start()
+        if is_out_of_time:
+            self._resume_scheduling()
+        self._set_backoff_timer()
+
+    def _schedule_pods(self) -> bool:
+        """Returns True if it stopped because the time slice ended. Otherwise scheduling resumes when a pod is
+        queued, a binding finishes or the extenders respond.
+        """
+        loop_scheduler = self.context.system.loop_scheduler
+        for instruction, seconds in self._iter_scheduling_cycles():
             cause = self._causes.pop(instruction.pod.metadata.uid, None)
             if isinstance(instruction, ConsultExtendersInstruction):
                 self._consulting = True
                 self.context.tasks.start(self._call_extenders(instruction, cause), name="extenders")
-                more = False
-                break
-            self._queue_bind_or_report_failure(instruction, last - then, cause)
-            if not self.context.system.loop_scheduler.may_continue_without_yielding(
-                MIN_DECISION_MICROSECONDS, "scheduler"
-            ):
-                break
-        else:
-            more = False  # too many pods wait to be bound; resume when a binding finishes
-        self._metrics.flush_observations()
-        self._bindings.start()
-        if more:
-            self._resume_scheduling()
-        self._set_backoff_timer()
+                return False
+            self._queue_bind_or_report_failure(instruction, seconds, cause)
+            if not loop_scheduler.may_continue_without_yielding(MIN_DECISION_MICROSECONDS, "scheduler"):
+                return True
+        return False
+
+    def _iter_scheduling_cycles(self) -> Iterator[tuple[Decision | ConsultExtendersInstruction, float]]:
+        """Yields each cycle's result and duration, until the queue is empty or too many pods wait to be bound."""
+        stopwatch = self.context.system.stopwatch
+        now = self.context.clock.monotonic()
+        started = stopwatch()
+        while len(self._bindings.waiting) < MAX_CONCURRENT_BINDINGS:
+            instruction = self.core.schedule_one(now)
+            if instruction is None:
+                return
+            finished = stopwatch()
+            self._metrics.algorithm.recent.append(finished - started)
+            yield instruction, finished - started
+            started = finished
 
     def _queue_bind_or_report_failure(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
         if isinstance(decision, BindPodInstruction):
