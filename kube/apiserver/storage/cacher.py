@@ -253,7 +253,7 @@ class Cacher:
             if with_state:
                 await self._deliver_current_state(options, watcher)
             elif asked:
-                watcher.position = asked
+                watcher.start_after(asked)
             await self._history.catch_up(watcher)
         except BaseException:
             watcher.cancel()

@@ -1,7 +1,6 @@
 """Brings a watcher that is behind up to date, from the watch cache's history or from the store's."""
 
 from contextlib import aclosing
-from functools import partial
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -32,21 +31,9 @@ class HistoryReader:
 
         Raises ApiError (410) if they are compacted, and StoreError.
         """
-        cache, flow = self._cache, watcher.flow
-        page_bytes = float("inf") if flow is None else PAGE_BYTES
-        while watcher.active:
-            if watcher.position >= cache.revision:
-                watcher.live = True
-                if watcher.last_revision is not None:
-                    watcher.finish()
-                return
-            if watcher.last_revision is not None and watcher.position >= watcher.last_revision:
-                watcher.close()
-            elif flow is not None and flow.is_paused:
-                flow.on_resume = partial(self.resume, watcher)
-                return
-            else:
-                await self._deliver_page(watcher, page_bytes)
+        page_bytes = float("inf") if watcher.flow is None else PAGE_BYTES
+        while not watcher.try_stop_catching_up():
+            await self._deliver_page(watcher, page_bytes)
 
     def resume(self, watcher: Watcher) -> None:
         """Catches up in the background. An error ends the watch."""
@@ -80,11 +67,9 @@ class HistoryReader:
         events: list[StoredEvent] = []
         async for batch in iter_batches_with_checkpoints(changes, cost=4):
             events += self.share(watcher, watcher.select_past_events(batch))
-        watcher.position = through
         if through < self._cache.revision:
             report_backlog("watches")
-        if events:
-            watcher.deliver(events)
+        watcher.deliver_history(events, through)
 
     def _read_cache(self, after: int, page_bytes: float) -> tuple[list[CacheEvent], int]:
         """Returns a page of changes, and the revision up to which it is complete."""

@@ -1,18 +1,29 @@
-"""The watchers of one watch cache, indexed so that an event is checked only against those that it could
-match.
+"""The watchers of one watch cache. Only the methods of ``Watcher`` change a watcher's state:
 
-For example, a pod event skips the watchers that select the pods of other nodes.
+    From         To           When                                    In
+    (new)        CATCHING_UP  the watch starts                        __init__
+    CATCHING_UP  LIVE         its position has reached the cache's    try_stop_catching_up
+    CATCHING_UP  CLOSED       it has every change up to its timeout   try_stop_catching_up
+    CATCHING_UP  PAUSED       its receiver has paused                 try_stop_catching_up
+    LIVE         PAUSED       its receiver has paused                 deliver
+    LIVE         CLOSED       it times out                            finish
+    PAUSED       CATCHING_UP  its receiver resumes                    _resume
+    any          CLOSED       either side ends the watch, or fails    cancel, close
+
+The registry indexes the watchers, so that an event is checked only against those that it could match. For
+example, a pod event skips the watchers that select the pods of other nodes.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from functools import partial
+from enum import Enum, auto
 from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent, WatchOptions
 from kube.apiserver.storage.watch_cache import CacheEvent, LazyWatchEventsForChange, WatchCache
 from kube.base.logging import get_logger
+from kube.client.interface import WatchFlow
 
 log = get_logger(__name__)
 
@@ -31,24 +42,36 @@ that was just bound to that node gives (events, False, True).
 """
 
 
-class Watcher:
-    """A single watch, which is also the handle to cancel it.
-
-    A ``live`` watcher gets each change when it happens. Any other one holds no events, only its ``position`` in
-    the history. That is the case while it starts, and from a pause by its receiver until it has caught up.
+class State(Enum):
+    CATCHING_UP = auto()
+    """The watcher gets its initial events, or the history after its ``position``."""
+    LIVE = auto()
+    """The watcher gets each change when it happens. Only now may it get a bookmark of the cache's revision:
+    in another state, its client would resume past unread events.
     """
+    PAUSED = auto()
+    """The watcher gets no events and holds none. It keeps only its ``position``."""
+    CLOSED = auto()
+
+
+# These are checked for each event and watcher, and reading an enum's attribute is slow in Python 3.11.
+_LIVE: Final = State.LIVE
+_CLOSED: Final = State.CLOSED
+
+
+class Watcher:
+    """A single watch, which is also the handle to cancel it."""
 
     __slots__ = (
         "_closed",
+        "_last_revision",
         "_watchers",
-        "active",
         "bookmarks",
         "filter",
         "flow",
-        "last_revision",
-        "live",
         "place",
         "position",
+        "state",
         "take",
     )
 
@@ -67,24 +90,49 @@ class Watcher:
         self.filter = filter_
         self.bookmarks = options.bookmarks
         self.flow = options.flow
-        self.active = True
-        self.live = False
+        self.state = State.CATCHING_UP
         self.position = watchers.revision
         """While the watcher is not live, it has received every change up to this revision."""
-        self.last_revision: int | None = None
+        self._last_revision: int | None = None
         """The revision at which the watch timed out, if it was behind then. It still gets the earlier changes."""
+
+    def start_after(self, revision: int) -> None:
+        """Moves a new watcher back to the revision that its client has seen."""
+        self.position = revision
+
+    def deliver_history(self, events: Sequence[StoredEvent], through: int) -> None:
+        """Delivers the selected events of a page of history, which is complete up to the revision ``through``."""
+        self.position = through
+        if events:
+            self.deliver(events)
+
+    def try_stop_catching_up(self) -> bool:
+        """Makes the watcher live, paused or closed. Returns False if it needs another page of history first."""
+        if self.state is _CLOSED:
+            return True
+        if self.position >= self._watchers.revision:
+            self.state = _LIVE
+            if self._last_revision is not None:
+                self.finish()
+        elif self._last_revision is not None and self.position >= self._last_revision:
+            self.close()
+        elif self.flow is not None and self.flow.is_paused:
+            self._pause(self.flow)
+        else:
+            return False
+        return True
 
     def cancel(self) -> None:
         """Stops the watch without notifying its sink. It is safe to call this more than once."""
-        if self.active:
-            self.active = self.live = False
+        if self.state is not _CLOSED:
+            self.state = _CLOSED
             if self.flow is not None:
                 self.flow.on_resume = None
             self._watchers.remove(self)
 
     def close(self, error: ApiError | None = None) -> None:
         """Stops the watch and notifies its sink."""
-        if self.active:
+        if self.state is not _CLOSED:
             self.cancel()
             self._closed(error)
 
@@ -92,8 +140,8 @@ class Watcher:
         """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
         ``closed(None)``. A watcher that is behind catches up first.
         """
-        if not self.live:
-            self.last_revision = self._watchers.revision
+        if self.state is not _LIVE:
+            self._last_revision = self._watchers.revision
             return
         if self.bookmarks:
             self.deliver((self._watchers.make_bookmark(),))
@@ -104,7 +152,7 @@ class Watcher:
 
     def deliver(self, events: Sequence[StoredEvent]) -> None:
         """Delivers a batch. If the sink rejects it or raises, only this watch is closed."""
-        if not self.active:
+        if self.state is _CLOSED:
             return
         try:
             taken = self.take(events)
@@ -113,9 +161,18 @@ class Watcher:
             taken = False
         if not taken:
             self.close()
-        elif self.flow is not None and self.flow.is_paused and self.live:
-            self.live, self.position = False, self._watchers.revision
-            self.flow.on_resume = partial(self._watchers.catch_up, self)
+        elif self.flow is not None and self.flow.is_paused and self.state is _LIVE:
+            self.position = self._watchers.revision
+            self._pause(self.flow)
+
+    def _pause(self, flow: WatchFlow) -> None:
+        self.state = State.PAUSED
+        flow.on_resume = self._resume
+
+    def _resume(self) -> None:
+        if self.state is State.PAUSED:
+            self.state = State.CATCHING_UP
+            self._watchers.catch_up(self)
 
 
 class CacheWatcherRegistry:
@@ -172,7 +229,7 @@ class CacheWatcherRegistry:
                 if (seen := views.event_for_selector_transition(was, now)) is not None
             ]
             for watcher in tuple(self._places.get(place, ())):
-                if not watcher.live:
+                if watcher.state is not _LIVE:
                     continue
                 batch, filter_ = plain, watcher.filter
                 if filter_ is not None:
@@ -217,7 +274,7 @@ class CacheWatcherRegistry:
     def send_bookmarks(self) -> None:
         event = (self.make_bookmark(),)
         for watcher in tuple(self._all):
-            if watcher.bookmarks and watcher.live:
+            if watcher.bookmarks and watcher.state is _LIVE:
                 watcher.deliver(event)
 
     def close(self, error: ApiError | None = None) -> None:
