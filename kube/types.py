@@ -57,8 +57,7 @@ if TYPE_CHECKING:
     from kube.kubelet.config import ExtraMount
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.scheduler.explain import Explanation, NodeExplanation
-    from kube.sdk.client import Predicate
-    from kube.sdk.objects import Object, Source, Target
+    from kube.sdk.client import Object, Predicate, Source, Target
     from kube.sdk.pods.streams import PodStreams
     from kube.sdk.reconciler import Reconcile, WatchPredicate
     from kube.shake.core.differences import Difference, DifferenceKey
@@ -145,7 +144,7 @@ else:
         "MutationDetector": "kube.client.cache.mutation_detector",
         "NodeExplanation": "kube.scheduler.explain",
         "NodeRow": "kube.simulation.scenario.result",
-        "Object": "kube.sdk.objects",
+        "Object": "kube.sdk.client",
         "ObjectList": "kube.client.interface",
         "Outage": "kube.simulation.scenario.result",
         "Patch": "kube.client.interface",
@@ -172,10 +171,10 @@ else:
         "SeededRandom": "kube.base.chance",
         "Selector": "kube.client.typed",
         "SigningKey": "kube.apiserver.authentication.jwt",
-        "Source": "kube.sdk.objects",
+        "Source": "kube.sdk.client",
         "Span": "kube.apimachinery.durations",
         "StepResult": "kube.simulation.scenario.result",
-        "Target": "kube.sdk.objects",
+        "Target": "kube.sdk.client",
         "TaskOwner": "kube.base.concurrency.tasks",
         "Time": "kube.apimachinery.time",
         "Timer": "kube.base.concurrency.timers",

@@ -38,8 +38,7 @@ from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, Selector, WholeObjectSubresource
-from kube.sdk.client import Predicate
-from kube.sdk.objects import Object, Source, Target
+from kube.sdk.client import Object, Predicate, Source, Target
 from kube.testing.blocking import BlockingContext, BlockingProxy, BlockingStream
 
 class BlockingClient(BlockingProxy):

@@ -51,6 +51,8 @@ MOVED_MODULES: Final = MappingProxyType(
         "kube.kubelet.pod_rules": "kube.kubelet.simulated.pod_rules",
         "kube.kubelet.prober": "kube.kubelet.containers.prober",
         "kube.kubelet.simulation": "kube.kubelet.simulated.cluster_script",
+        "kube.sdk.objects": "kube.sdk.client",
+        "kube.sdk.resolution": "kube.sdk.client",
         "kube.simulation.seeds": "tests.simulation.seeds",
         "kube.store.etcd3.config": "kube.etcd.client.config",
         "kube.testing.seeds": "tests.simulation.seeds",
@@ -61,7 +63,11 @@ MOVED_MODULES: Final = MappingProxyType(
 
 _ALIASED_NAMES: Final = frozenset((*MOVED_MODULES, *(each.rpartition(".")[0] for each in MOVED_MODULES)))
 
-RENAMED_CLASSES: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
+RENAMED_CLASSES: Final = (
+    ("kube.kubelet.simulation", "Simulation", "ClusterScript"),
+    ("kube.sdk.objects", "ObjectClient", "Client"),
+    ("kube.sdk.resolution", "ResolvingClient", "Client"),
+)
 """Classes that were also renamed, as (old module, old name, current name)."""
 
 

@@ -33,6 +33,12 @@ def is_user_class(value: object) -> TypeGuard[type[Any]]:
     )
 
 
+def get_user_class(target: object) -> type[Any] | None:
+    """Returns the user's class if the target is one, or an instance of one."""
+    cls = target if isinstance(target, type) else type(target)
+    return cls if is_user_class(cls) else None
+
+
 def get_api_version_and_kind(kind: type[Any]) -> tuple[str, str]:
     """Returns the apiVersion and kind of a top-level type. Raises TypeError for any other type."""
     values = dict(_type_meta_defaults(kind))

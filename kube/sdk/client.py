@@ -1,37 +1,53 @@
-"""The public client, which works over any transport. It extends ``ObjectClient`` with watches, waits, logs,
-exec and port forwarding.
+"""The public client, which works over any transport.
+
+``TypedClient`` builds the requests. ``Client`` adds discovery, the other forms of input (dicts, manifests and
+``"kind/name"``), watches, waits, logs, exec and port forwarding.
 """
 
 import os
 import shlex
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
-from datetime import timedelta
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Mapping,
+    Sequence,
+)
+from contextlib import aclosing, asynccontextmanager, nullcontext
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from subprocess import CompletedProcess
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, cast, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeAlias, cast, overload
 
 import msgspec
-from msgspec.structs import force_setattr
+from msgspec import Struct
+from msgspec.structs import force_setattr, replace
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.types.core_v1 import Event, EventSource, Namespace, Pod, PodExecOptions, PodLogOptions
+from kube.api.types.autoscaling_v1 import Scale
+from kube.api.types.core_v1 import Event, EventSource, Namespace, Pod, PodExecOptions, PodLogOptions, Secret
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
 from kube.apimachinery.durations import Span, parse_positive_duration
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError, bad_request
+from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock
+from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.on_demand import LazyModule
-from kube.client import mistakes
+from kube.client import mistakes, models
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.errors import ClientClosedError
 from kube.client.events import (
     EVENT_TYPES,
     EventNameGenerator,
+    EventRecorder,
     build_event_template,
     build_object_reference,
     make_event,
@@ -39,24 +55,43 @@ from kube.client.events import (
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, Request, RequestOptions, Transport, Verb
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind, T, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
-from kube.client.typed import Selector, build_request_options
+from kube.client.typed import (
+    PatchBody,
+    PatchName,
+    PropagationPolicy,
+    Selector,
+    TypedClient,
+    build_request_options,
+)
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import Watch
-from kube.sdk.objects import Object, ObjectClient, Target, treat_bare_name_as_pod
+from kube.sdk.kinds import KindResolver
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
-from kube.sdk.resolution import get_user_class
 from kube.sdk.watch import ResumingWatch
 
 if TYPE_CHECKING:
-    from kube.sdk import waits
+    from kube.client.classes import codec
+    from kube.client.classes.model import CustomResource
+    from kube.sdk import convert, manifests, owners, sources, waits
+    from kube.sdk.status import changes as status_changes
+    from kube.sdk.status import writer as status_writer
+    from kube.sdk.status.history import CallHistory
     from kube.why import answer, evidence, report, served_config
     from kube.why import text as answer_text
 else:
+    # Import lazily: many programs need neither these modules nor the YAML parser.
+    codec = LazyModule("kube.client.classes.codec")
+    convert = LazyModule("kube.sdk.convert")
+    sources = LazyModule("kube.sdk.sources")
+    status_changes = LazyModule("kube.sdk.status.changes")
+    status_writer = LazyModule("kube.sdk.status.writer")
+    manifests = LazyModule("kube.sdk.manifests")
+    owners = LazyModule("kube.sdk.owners")
     waits = LazyModule("kube.sdk.waits")
     answer = LazyModule("kube.why.answer")
     answer_text = LazyModule("kube.why.text")
@@ -64,6 +99,12 @@ else:
     report = LazyModule("kube.why.report")  # needed only to explain failures
     served_config = LazyModule("kube.why.served_config")
 
+Object = HasMetadata | Mapping[str, Any]
+"""A typed object, or a dict with Kubernetes JSON field names."""
+Source = Object | type["CustomResource"] | str | bytes | os.PathLike[str] | Iterable["Source"]
+"""The objects to apply: a typed object, a dict, a ``CustomResource`` class (for its CRD), YAML or JSON, a file or directory path, or a list of these."""
+Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
+"""An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
 Predicate = Callable[[T], object] | str
 """What ``Client.wait_for`` waits for: a function of the object, or the name of a condition or phase."""
 
@@ -78,7 +119,7 @@ _METHOD_SUGGESTIONS: Final = {
 
 
 @check_argument_types(**mistakes.ARGUMENT_CONVERSIONS)
-class Client(ObjectClient):
+class Client(TypedClient):
     """A Kubernetes API client, in process or over HTTPS. It accepts typed objects, dicts and manifests, and
     supports watches, waits, logs, exec and port forwarding.
 
@@ -105,9 +146,16 @@ class Client(ObjectClient):
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
         require_non_async_function("streams", streams)
-        super().__init__(
-            transport, resources=resources, namespace=namespace, service_account=service_account, clock=clock
-        )
+        super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
+        self._http: Any = transport if hasattr(transport, "open_websocket") else None
+        self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
+        self.clock = SystemClock() if clock is None else clock
+        """The clock that the client uses for timestamps."""
+        self._field_manager = "kube-actors"
+        self._recorder: EventRecorder | None = None
+        self._history: CallHistory | None = None
+        self._cache: Transport | None = None
+        self._uncached: Client | None = None
         self._local_streams = streams
         self._documents = documents or {}
         self._webhooks = webhooks
@@ -141,46 +189,6 @@ class Client(ObjectClient):
         connection = config.checked_connection(context)
         return cls(HTTPTransport(connection), resources=resources, namespace=connection.namespace)
 
-    async def _send_collection_request(
-        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
-    ) -> ObjectList[Any]:
-        resource = await self.discover(kind)
-        listed = await super()._send_collection_request(
-            verb, get_user_class(kind) or resource, namespace, options
-        )
-        if not listed.items:
-            await self._warn_of_wildcard_namespace(namespace)
-        items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
-
-        def display(**_: object) -> dict[str, str]:
-            from kube.sdk.notebook import display_as_table  # noqa: PLC0415  # lazy import: only IPython calls this
-
-            has_namespaces = resource.namespaced and not namespace
-            return display_as_table(
-                items, resource, now, has_namespaces=has_namespaces, has_more_pages=has_more_pages
-            )
-
-        # IPython looks for this method. It is set on the list, because only the client knows the columns of a
-        # custom resource and the cluster's time, and as fields they would affect the equality of lists.
-        force_setattr(listed, "_repr_mimebundle_", display)
-        return listed
-
-    async def _warn_of_wildcard_namespace(self, namespace: str | None) -> None:
-        """Other clients have wildcards for all namespaces. Here they are ordinary names."""
-        if namespace in ("all", "*"):
-            try:
-                await self.get(Namespace, namespace)
-            except ApiError:
-                mistakes.warn_of_wildcard_namespace(namespace)
-
-    async def learn_custom_resources(self) -> None:
-        """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
-        kinds automatically.
-        """
-        kinds = CustomResourceTracker(self.resources)
-        for crd in (await self.list(CustomResourceDefinition)).items:
-            kinds.apply_crd_change(None, crd)
-
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
         self._is_closed = True
@@ -205,6 +213,463 @@ class Client(ObjectClient):
     async def _read_path(self, path: str) -> bytes:
         """Returns the response body for a path. An in-process client raises KeyError for an unknown path."""
         return self._documents[path] if self._http is None else cast("bytes", await self._http.get_raw(path))
+
+    def now(self) -> datetime:
+        """Returns the time in UTC. The client of an embedded cluster follows its virtual time and its jumps."""
+        return datetime.fromtimestamp(self.clock.now(), UTC)
+
+    # Reading
+
+    @overload
+    async def get(
+        self,
+        kind: Target[T],
+        name: str = "",
+        *,
+        namespace: str | None = None,
+        resource_version: str | None = None,
+    ) -> T: ...
+    @overload
+    async def get(
+        self,
+        kind: Target[T],
+        name: str = "",
+        *,
+        namespace: str | None = None,
+        resource_version: str | None = None,
+        missing_ok: bool,
+    ) -> T | None: ...
+    async def get(
+        self,
+        kind: Target[T],
+        name: str = "",
+        *,
+        namespace: str | None = None,
+        resource_version: str | None = None,
+        missing_ok: bool = False,
+    ) -> T | None:
+        """Returns an object: ``get(Pod, "web")`` or ``get("pod/web")``. ``resource_version="0"`` lets the
+        server respond from its cache. With ``missing_ok``, returns None if the object does not exist.
+        """
+        known: Any = kind
+        if not name:
+            resource, name, namespace = await self._resolve_target(kind, name, namespace)
+            known = get_user_class(kind) or resource
+        try:
+            found: T = await super().get(known, name, namespace=namespace, resource_version=resource_version)
+        except NotFoundError:
+            if missing_ok:
+                return None
+            raise
+        return found
+
+    async def get_scale(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> Scale:
+        """Returns the scale subresource of a workload or custom resource."""
+        resource, name, namespace = await self._resolve_scalable_target(kind, name, namespace)
+        return await self.get_subresource(resource, name, "scale", namespace=namespace)
+
+    # Writing
+
+    async def create(
+        self,
+        obj: T | Mapping[str, Any],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        owner: HasMetadata | None = None,
+    ) -> T:
+        """Creates an object and returns it as stored. If ``metadata.generate_name`` is set, the server
+        generates the name. For ``owner``, see ``apply``.
+        """
+        if owner is not None:
+            (item,) = sources.read_objects([obj])
+            tree = (await self._add_owner_reference(item, owner, namespace)).tree
+            obj = tree if item.cls is None else codec.decode_tree(item.cls, tree)
+        return await super().create(
+            obj,
+            namespace=namespace,
+            dry_run=dry_run,
+            field_manager=field_manager,
+            field_validation=field_validation,
+        )
+
+    @overload
+    async def apply(
+        self,
+        source: "type[CustomResource]",
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[CustomResourceDefinition]: ...
+    @overload
+    async def apply(
+        self,
+        source: T,
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[T]: ...
+    @overload
+    async def apply(
+        self,
+        source: Iterable[T],
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[T, ...]: ...
+    @overload
+    async def apply(
+        self,
+        source: Source,
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[Any, ...]: ...
+    async def apply(
+        self,
+        source: Source,
+        *,
+        namespace: str | None = None,
+        field_manager: str = "",
+        force: bool = False,
+        dry_run: bool = False,
+        subresource: str = "",
+        owner: HasMetadata | None = None,
+    ) -> tuple[Any, ...]:
+        """Creates or updates objects with server-side apply and returns them in the order of ``source``. The
+        source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file
+        or directory path, or a list of these.
+
+        Namespaces and CRDs are applied first. ``namespace`` is the default for objects without one, and
+        ``force`` takes ownership of fields from other managers. If the source is invalid, raises ApiError
+        (400) before anything is written. If the server rejects an object, stops there and raises the server's
+        error.
+
+        ``owner`` becomes the controller of the objects, so they default to its namespace and are deleted with
+        it. ``field_manager`` defaults to ``kube-actors``, or to the controller's name inside a
+        ``Controller``.
+        """
+        patch = partial(
+            self._patch_target,
+            type="apply",
+            field_manager=field_manager or self._field_manager,
+            field_validation="Strict",
+            force=force,
+            subresource=subresource,
+        )
+        items = list(sources.read_objects(source))
+        if owner is not None:
+            items = [await self._add_owner_reference(item, owner, namespace) for item in items]
+        return await manifests.apply(items, self._decode_manifest_item, patch, namespace, dry_run=dry_run)
+
+    async def _add_owner_reference(
+        self, item: "sources.ManifestItem", owner: HasMetadata, namespace: str | None
+    ) -> "sources.ManifestItem":
+        resource = await self._kinds.resolve_gvk(*item.type)
+        return item._replace(tree=owners.with_controller_reference(item.tree, resource, owner, namespace))
+
+    @overload
+    async def create_from_manifest(
+        self, text: T, *, namespace: str | None = None, dry_run: bool = False, source: str = "the manifest"
+    ) -> tuple[T]: ...
+    @overload
+    async def create_from_manifest(
+        self,
+        text: Iterable[T],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        source: str = "the manifest",
+    ) -> tuple[T, ...]: ...
+    @overload
+    async def create_from_manifest(
+        self,
+        text: Source,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        source: str = "the manifest",
+    ) -> tuple[Any, ...]: ...
+    async def create_from_manifest(
+        self,
+        text: Source,
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        source: str = "the manifest",
+    ) -> tuple[Any, ...]:
+        """Like ``apply``, but sends a create request for each object of the manifest, in order. A string is
+        always treated as manifest content, never as a path. ``source`` names the manifest in error messages.
+        """
+
+        async def write(item: "sources.ManifestItem", obj: Any, dry_run: bool) -> Any:
+            return await self.create(
+                item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
+            )
+
+        items = list(
+            sources.read_objects(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
+        )
+        return tuple(
+            await manifests.validate_and_write_items(
+                items, self._decode_manifest_item, write, dry_run=dry_run
+            )
+        )
+
+    @overload
+    async def patch(
+        self,
+        kind: Target[Any],
+        name: str | PatchBody,
+        patch: PatchBody | None = None,
+        *,
+        type: PatchName | None = None,
+        namespace: str | None = None,
+        subresource: Literal["scale"],
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        force: bool = False,
+    ) -> Scale: ...
+    @overload
+    async def patch(
+        self,
+        kind: Target[T],
+        name: str | PatchBody,
+        patch: PatchBody | None = None,
+        *,
+        type: PatchName | None = None,
+        namespace: str | None = None,
+        subresource: str = "",
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        force: bool = False,
+    ) -> T: ...
+    async def patch(
+        self,
+        kind: Target[T],
+        name: str | PatchBody,
+        patch: PatchBody | None = None,
+        *,
+        type: PatchName | None = None,  # noqa: A002  # kubectl patch --type
+        namespace: str | None = None,
+        subresource: str = "",
+        dry_run: bool = False,
+        field_manager: str = "",
+        field_validation: str = "",
+        force: bool = False,
+    ) -> T | Scale:
+        """Patches an object: ``patch("pod", "web", changes)`` or ``patch(obj, changes)``. If ``type`` is
+        omitted, a list is a JSON patch and a dict is a strategic merge patch (a merge patch for custom
+        resources). The type ``apply`` requires ``field_manager``.
+
+        Unknown fields are dropped with a warning, or rejected with ``field_validation="Strict"``.
+        """
+        if patch is None:
+            name, patch = "", name
+        if not isinstance(name, str) or (isinstance(patch, str) and not name):
+            raise TypeError('pass a kind, a name and a patch: patch("pod", "web", {"metadata": ...})')
+        patched: T = await self._patch_target(
+            kind,
+            patch,
+            name=name,
+            type=type,
+            namespace=namespace,
+            subresource=subresource,
+            dry_run=dry_run,
+            field_manager=field_manager,
+            field_validation=field_validation,
+            force=force,
+        )
+        return patched
+
+    async def _patch_target(
+        self,
+        kind: Any,
+        patch: PatchBody,
+        *,
+        name: str = "",
+        namespace: str | None,
+        subresource: str,
+        **options: Any,
+    ) -> Any:
+        """Implements ``patch`` and ``apply``, whose arguments have been checked already."""
+        resource, name, namespace = await self._resolve_target(kind, name, namespace)
+        if models.is_kubernetes_client_model(patch):
+            patch = models.to_manifest(patch)
+        with mistakes.annotate_patch_errors(patch, resource, subresource):
+            patched = await super().patch(
+                get_user_class(kind) or resource,
+                name,
+                patch,
+                namespace=namespace,
+                subresource=subresource,
+                **options,
+            )
+        # An apply does not warn about an ignored status, because exported manifests often include one.
+        may_ignore_status = not subresource and options["type"] != "apply" and resource.subresource("status")
+        if may_ignore_status and status_changes.is_status_ignored(patch, patched):
+            mistakes.warn_of_ignored_status(resource)
+        return patched
+
+    async def delete(
+        self,
+        kind: Target[T],
+        name: str = "",
+        *,
+        namespace: str | None = None,
+        grace_period_seconds: int | None = None,
+        propagation_policy: PropagationPolicy | None = None,
+        preconditions: Preconditions | None = None,
+        dry_run: bool = False,
+        missing_ok: bool = False,
+    ) -> T | Status:
+        """Deletes an object: ``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists
+        (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``,
+        returns a NotFound Status if the object does not exist.
+        """
+        resource, name, namespace = await self._resolve_target(kind, name, namespace)
+        try:
+            return await super().delete(
+                get_user_class(kind) or resource,
+                name,
+                namespace=namespace,
+                grace_period_seconds=grace_period_seconds,
+                propagation_policy=propagation_policy,
+                preconditions=preconditions,
+                dry_run=dry_run,
+            )
+        except NotFoundError as error:
+            if missing_ok:
+                return error.to_status()
+            raise
+
+    async def evict(
+        self,
+        name: str | Object,
+        *,
+        namespace: str | None = None,
+        grace_period_seconds: int | None = None,
+        preconditions: Preconditions | None = None,
+        dry_run: bool = False,
+    ) -> Status:
+        """Evicts a pod, given as an object or by name. Raises ApiError (429) if a PodDisruptionBudget forbids
+        the eviction.
+        """
+        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # lazy import: rarely needed
+
+        resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(name), "", namespace)
+        if resource.type is not Pod:
+            raise TypeError(f"only pods can be evicted, not {resource.plural}")
+        options = DeleteOptions(grace_period_seconds=grace_period_seconds, preconditions=preconditions)
+        eviction = Eviction(metadata=ObjectMeta(name=name, namespace=namespace), delete_options=options)
+        return await self.create_subresource(
+            Pod, name, "eviction", eviction, namespace=namespace, dry_run=dry_run
+        )
+
+    async def set_condition(
+        self,
+        obj: T,
+        type: str,  # noqa: A002  # named after the condition's field
+        status: bool | Literal["True", "False", "Unknown"] | None,
+        *,
+        reason: str = "",
+        message: str = "",
+        fields: Mapping[str, Any] | Struct | None = None,
+    ) -> T:
+        """Sets a status condition for the object's current generation. A ``status`` of None means Unknown.
+
+        ``fields`` holds other status fields to set in the same request. A dict is a merge patch with JSON names.
+        An instance of the status class replaces each field, except one that defaults to None or empty and was
+        not passed to the constructor.
+
+        Writes nothing if the status already has these values. Raises ConflictError if this condition or one of
+        these fields has changed since the object was read, unless the same reconcile has changed it.
+        """
+        if not getattr(getattr(obj, "metadata", None), "resource_version", ""):
+            raise TypeError("set_condition needs the object that the server has returned")
+        condition = status_changes.build_condition(type, status, reason, message)
+        writer = await self._create_status_writer(obj)
+        written: T = await writer.set_condition(condition, fields or {}, self.clock.now())
+        return written
+
+    async def update_status(
+        self,
+        obj: T | Mapping[str, Any],
+        *,
+        namespace: str | None = None,
+        dry_run: bool = False,
+        field_manager: str = "",
+    ) -> T:
+        """Replaces the status. All other fields of ``obj`` except its metadata are ignored. Raises ConflictError
+        if the object has changed since it was read, unless the same reconcile has changed it.
+        """
+        update: Callable[[Any], Awaitable[T]] = partial(
+            super().update_status, namespace=namespace, dry_run=dry_run, field_manager=field_manager
+        )
+        if self._history is None or not isinstance(getattr(obj, "metadata", None), ObjectMeta):
+            return await update(obj)
+        writer = await self._create_status_writer(obj)
+        written: T = await writer.update_status(update)
+        return written
+
+    async def _create_status_writer(self, obj: Any) -> "status_writer.StatusWriter":
+        resource, _, _ = await self._resolve_target(obj, "", None)
+        return status_writer.StatusWriter(self._uncached or self, self._history, resource, obj)
+
+    async def scale(
+        self,
+        kind: Target[Any],
+        name: str | int = "",
+        replicas: int | None = None,
+        *,
+        namespace: str | None = None,
+    ) -> None:
+        """Sets the replica count without waiting for the pods: ``scale("deployment", "web", 3)`` or
+        ``scale(obj, 3)``.
+        """
+        if isinstance(name, int):
+            replicas = name
+            name = ""
+        if replicas is None:
+            raise TypeError(
+                'pass the replicas as a number, as in scale("deployment", "web", 3) or scale(obj, 3)'
+            )
+        resource, name, namespace = await self._resolve_scalable_target(kind, name, namespace)
+        patch = {"spec": {"replicas": replicas}}
+        await self.patch(resource, name, patch, type="merge", namespace=namespace, subresource="scale")
+
+    async def update_scale(
+        self, kind: Kind[Any], name: str, scale: Scale, *, namespace: str | None = None, dry_run: bool = False
+    ) -> Scale:
+        """Writes back a Scale returned by ``get_scale``. Unlike ``scale``, raises ConflictError if the object
+        has changed since it was read.
+        """
+        resource, name, namespace = await self._resolve_scalable_target(
+            kind, name, namespace or scale.metadata.namespace
+        )
+        return await self.update_subresource(
+            resource, name, "scale", scale, namespace=namespace, dry_run=dry_run
+        )
 
     # Watching and waiting
 
@@ -523,6 +988,234 @@ class Client(ObjectClient):
             )
         return HTTPPodStreams(self._http)
 
+    # Copies for controllers
+
+    def _copy(self, **attributes: Any) -> Self:
+        # copy.copy is slow here, because it looks up missing attributes, for which Client suggests names.
+        other = object.__new__(type(self))
+        other.__dict__.update(self.__dict__, **attributes)
+        return other
+
+    def _copy_for_controller(self, name: str, transport: Transport, recorder: EventRecorder) -> Self:
+        """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
+        client's transport.
+        """
+        return self._copy(transport=transport, _field_manager=name, _recorder=recorder)
+
+    def _copy_for_call(self, history: "CallHistory", cache: Transport) -> Self:
+        """Returns the client for one call of a controller's function."""
+        return self._copy(transport=history, _history=history, _cache=cache, _uncached=None)
+
+    @property
+    def cached(self) -> Self:
+        """A client whose ``get`` and ``list`` read the controller's informers. They may lag behind other
+        writers, but never behind the controller's own writes. They raise LookupError for a kind that the
+        controller does not watch. Outside of a controller, this is the client itself.
+        """
+        if self._history is None or self._cache is None:
+            return self
+        return self._copy(transport=self._history.wrap(self._cache), _cache=None, _uncached=self)
+
+    # Resolving kinds and targets
+
+    async def discover(self, kind: Kind[Any]) -> Resource:
+        """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind yet."""
+        return await self._kinds.resolve(self.resource, kind)
+
+    async def learn_custom_resources(self) -> None:
+        """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
+        kinds automatically.
+        """
+        kinds = CustomResourceTracker(self.resources)
+        for crd in (await self.list(CustomResourceDefinition)).items:
+            kinds.apply_crd_change(None, crd)
+
+    async def _resolve_target(
+        self, given: Any, name: str, namespace: str | None
+    ) -> tuple[Resource, str, str]:
+        """Returns the resource, name and namespace that a ``Target`` refers to."""
+        given_name = name
+        if models.is_kubernetes_client_model(given):
+            given = models.to_manifest(given)
+        if isinstance(given, Mapping):
+            resource, metadata = (
+                await self._kinds.resolve_gvk(*convert.get_type_meta(given)),
+                given.get("metadata") or {},
+            )
+            name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
+        elif isinstance(given, str) and not name:
+            kind, _, name = given.partition("/")
+            resource = await self.discover(kind)
+        elif isinstance(given, type) or not hasattr(given, "metadata"):
+            models.reject_foreign_object(given)
+            resource = await self.discover(given)
+        else:
+            if not (hasattr(given, "api_version") and hasattr(given.metadata, "namespace")):
+                models.reject_foreign_object(given)
+            resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
+            name, namespace = given.metadata.name, namespace or given.metadata.namespace
+        if given_name and given_name != name:
+            raise TypeError(
+                f"the object is named {name!r}, not {given_name!r}: pass only the object, or a kind and a name"
+            )
+        if not name:
+            raise ValueError("resource name may not be empty")
+        return resource, name, self._resolve_namespace(resource, namespace)
+
+    async def _resolve_scalable_target(
+        self, given: Any, name: str, namespace: str | None
+    ) -> tuple[Resource, str, str]:
+        resource, name, namespace = await self._resolve_target(given, name, namespace)
+        if resource.subresource("scale") is None:
+            raise bad_request(f"{resource.group_resource} can't be scaled: they have no subresource scale")
+        return resource, name, namespace
+
+    async def _discover_object_kind(self, obj: Any) -> None:
+        models.reject_foreign_object(obj)
+        if is_user_class(type(obj)):
+            codec.inspect_class(type(obj))
+        if not (hasattr(obj, "api_version") and hasattr(obj, "metadata")) or isinstance(obj, type):
+            raise TypeError(
+                f"pass a dict or an object, not {type(obj).__name__}: apply takes classes, strings, paths and lists"
+            )
+        await self._kinds.resolve_gvk(obj.api_version, obj.kind)
+
+    async def _decode_manifest_item(
+        self, item: "sources.ManifestItem", *, lenient: bool = False
+    ) -> tuple[Any, ApiError | None]:
+        """Returns the typed object, and an error if the item has unknown fields. Over HTTP, unknown fields
+        are left for the server to check, because a newer server may know them.
+        """
+        try:
+            await self._kinds.resolve_gvk(*item.type)
+        except LookupError as unknown_kind:
+            try:
+                item.decode(self.resources)
+            except ApiError as error:  # raise the decoding error, because it has the line number
+                for problem in str(unknown_kind).split("; ")[1:]:
+                    error.add_note(problem)
+                raise
+        if self._http is None and not lenient:
+            return item.decode(self.resources), None
+        return item.decode_leniently(self.resources)
+
+    # Sending requests: TypedClient's methods call the three that begin with _send
+
+    async def _send_write(
+        self,
+        verb: Verb,
+        obj: Any,
+        namespace: str | None,
+        options: RequestOptions,
+        subresource: str = "",
+        **_: Any,
+    ) -> Any:
+        warnings: list[str] = []
+        body, unknown = None, None
+        if models.is_kubernetes_client_model(obj):
+            obj = models.to_manifest(obj)
+        if type(obj) is Secret:
+            mistakes.warn_of_str_in_secret_data(obj)
+        elif isinstance(obj, Mapping):
+            tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
+            obj, unknown = await self._decode_manifest_item(sources.ManifestItem(tree), lenient=lenient)
+            if unknown is not None and self._http is not None:
+                body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
+            elif unknown is not None and options.field_validation == "Warn":
+                warnings += unknown.message.split("; ")
+        elif type(obj) not in self._resources_by_type:
+            await self._discover_object_kind(obj)
+        try:
+            with nullcontext() if unknown is None else manifests.translate_unknown_field_error(unknown):
+                written = await super()._send_write(
+                    verb, obj, namespace, options, subresource, warnings=warnings, body=body
+                )
+        except NotFoundError as error:
+            mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)
+            raise
+        except InvalidError as error:
+            mistakes.add_time_zone_hint(error)
+            raise
+        except (ApiError, AttributeError, TypeError) as error:
+            if (
+                getattr(error, "code", 400) == 400
+                and not is_user_class(type(obj))
+                and (better := mistakes.explain_invalid_object(obj, type(obj)))
+            ):
+                raise better from None
+            raise
+        return self._report_warnings_and_track_crd(written, options, warnings)
+
+    async def _send_named_request(
+        self,
+        verb: Verb,
+        kind: Kind[Any],
+        name: str,
+        namespace: str | None,
+        options: RequestOptions,
+        **more: Any,
+    ) -> Any:
+        known: Kind[Any] = kind
+        if not isinstance(kind, Resource) and not (
+            isinstance(kind, type) and kind in self._resources_by_type
+        ):
+            resource = await self.discover(kind)
+            known = get_user_class(kind) or get_user_class(more.get("body")) or resource
+        warnings: list[str] = []
+        try:
+            result = await super()._send_named_request(
+                verb, known, name, namespace, options, warnings=warnings, **more
+            )
+        except NotFoundError as error:
+            mistakes.add_status_subresource_hint(error, self.resource(known), more.get("subresource", ""))
+            raise
+        return (
+            result
+            if verb in ("get", "delete")
+            else self._report_warnings_and_track_crd(result, options, warnings)
+        )
+
+    def _report_warnings_and_track_crd(
+        self, written: Any, options: RequestOptions, warnings: list[str]
+    ) -> Any:
+        if warnings:
+            mistakes.warn_about_unknown_fields(warnings, written)
+        if type(written) is CustomResourceDefinition and not options.dry_run:
+            self._kinds.add_pending_crd(written)
+        return written
+
+    async def _send_collection_request(
+        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
+    ) -> ObjectList[Any]:
+        resource = await self.discover(kind)
+        listed = await super()._send_collection_request(
+            verb, get_user_class(kind) or resource, namespace, options
+        )
+        if not listed.items:
+            await self._warn_of_wildcard_namespace(namespace)
+        items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
+
+        def display(**_: object) -> dict[str, str]:
+            from kube.sdk.notebook import display_as_table  # noqa: PLC0415  # lazy import: only IPython calls this
+
+            has_namespaces = resource.namespaced and not namespace
+            return display_as_table(
+                items, resource, now, has_namespaces=has_namespaces, has_more_pages=has_more_pages
+            )
+
+        # IPython looks for this method. It is set on the list, because only the client knows the columns of a
+        # custom resource and the cluster's time, and as fields they would affect the equality of lists.
+        force_setattr(listed, "_repr_mimebundle_", display)
+        return listed
+
+    async def _warn_of_wildcard_namespace(self, namespace: str | None) -> None:
+        """Other clients have wildcards for all namespaces. Here they are ordinary names."""
+        if namespace in ("all", "*"):
+            try:
+                await self.get(Namespace, namespace)
+            except ApiError:
+                mistakes.warn_of_wildcard_namespace(namespace)
+
 
 def _timeout_to_seconds(timeout: Span | None) -> float | None:
     return (
@@ -541,3 +1234,7 @@ def _get_uid(target: Any) -> str:
     if isinstance(target, Mapping):
         return str((target.get("metadata") or {}).get("uid") or "")
     return str(getattr(getattr(target, "metadata", None), "uid", ""))
+
+
+def treat_bare_name_as_pod(target: Any) -> Any:
+    return f"pod/{target}" if isinstance(target, str) and "/" not in target else target

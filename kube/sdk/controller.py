@@ -23,12 +23,11 @@ from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.errors import ListenError
 from kube.client.errors import KubeconfigError
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind, T, get_user_class
 from kube.client.typed import Selector, build_request_options
 from kube.sdk.client import Client
 from kube.sdk.controller_group import ControllerGroup
 from kube.sdk.reconciler import ControllerPlan, FunctionReconciler, Reconcile, WatchPredicate
-from kube.sdk.resolution import get_user_class
 from kube.sdk.triggers import Related
 from kube.sdk.webhooks.configuration import Route, assign_paths
 from kube.sdk.webhooks.embedded import serve_in_process

@@ -11,9 +11,9 @@ from kube.api.resources import Resource
 from kube.apimachinery.errors import ConflictError, ForbiddenError, conflict
 from kube.client.classes import codec
 from kube.client.classes.transport import ClassTransport
+from kube.client.kinds import get_user_class
 from kube.client.mistakes import annotate_patch_errors
 from kube.client.typed import TypedClient
-from kube.sdk.resolution import get_user_class
 from kube.sdk.status import changes
 from kube.sdk.status.changes import Part, Tree
 from kube.sdk.status.history import CallHistory

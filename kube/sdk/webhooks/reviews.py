@@ -18,10 +18,9 @@ from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
 from kube.client.classes.incomplete import decode_incomplete, to_tree_without_defaults
 from kube.client.classes.merge import merge_changes
-from kube.client.kinds import get_api_version_and_kind
+from kube.client.kinds import get_api_version_and_kind, get_user_class
 from kube.sdk.client import Client
 from kube.sdk.convert import to_dict
-from kube.sdk.resolution import get_user_class
 from kube.sdk.webhooks.configuration import Route
 from kube.sdk.webhooks.webhook import Admission, Conversion
 
