@@ -10,6 +10,7 @@ import pytest_asyncio
 
 import kube
 from kube.testing import BlockingClient
+from tests.sdk.contract.expected import EXPECTED, name_case, summarize
 from tests.sdk.contract.rows import ROWS
 from tests.sdk.contract.ways import WAYS
 
@@ -87,6 +88,14 @@ def test_each_public_method_and_option_has_a_row():
     ] == []
 
 
+def test_each_value_of_each_option_has_an_expected_outcome():
+    for method, row in ROWS.items():
+        keys = {name_case(case): key for key, case in cases(row.options).items()}
+        covered = {option for name in EXPECTED[method] for option in keys[name]}
+        assert "" in EXPECTED[method], method
+        assert covered == {option for key in keys.values() for option in key}, method
+
+
 def test_the_blocking_client_declares_each_method_that_makes_a_request():
     assert METHODS.keys() - vars(BlockingClient).keys() == {"aclose", "from_kubeconfig", "now", "resource"}
 
@@ -121,3 +130,12 @@ async def test_each_option_has_an_effect_and_a_dry_run_has_none(outcomes, method
     assert effective == ROWS[method].options.keys()
     dry_runs = [outcome for key, outcome in found.items() if "dry_run" in dict(key)]
     assert [each for each in dry_runs if each["written"] or each["deleted"]] == []
+
+
+@pytest.mark.long
+@pytest.mark.asyncio(loop_scope="module")
+@pytest.mark.parametrize("method", ROWS)
+async def test_a_method_has_the_expected_outcomes(outcomes, method):
+    found = await outcomes("in_process", method)
+    keys = {name_case(case): key for key, case in cases(ROWS[method].options).items()}
+    assert {name: summarize(found[keys[name]]) for name in EXPECTED[method]} == EXPECTED[method]
