@@ -123,6 +123,14 @@ async def test_a_watch_from_now_misses_nothing_if_it_breaks_before_its_first_eve
         assert await take(events, 1) == [("ADDED", "new")]
 
 
+async def test_a_field_selector_applies_to_existing_objects_and_to_changes(client):
+    await client.apply([config_map("other"), config_map("wanted")])
+    async with client.watch(ConfigMap, field_selector="metadata.name=wanted") as events:
+        await client.delete(ConfigMap, "other")
+        await client.delete(ConfigMap, "wanted")
+        assert await take(events, 2) == [("ADDED", "wanted"), ("DELETED", "wanted")]
+
+
 async def test_a_user_who_may_watch_but_not_list_gets_the_existing_objects(cluster, client):
     await cluster.client.create(config_map("old"))
     cluster.faults.fail(verb="list", status=403)

@@ -1,3 +1,5 @@
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 from objects import meta, selector, template
@@ -12,6 +14,7 @@ from kube.api.types.apps_v1 import (
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.controllers.deployment.revisions import REVISION
+from tests.controllers.conftest import virtual
 
 
 def deployment(replicas=3, surge=1, unavailable=0, **spec):
@@ -198,7 +201,9 @@ async def test_paused_does_not_roll_but_scales(running):
     await completes(running, "web:2", 3)
 
 
+@virtual
 async def test_recreate_waits_for_the_last_old_pod(running):
+    running.run("replicaset", "deployment")
     await running.client.create(deployment(replicas=2, strategy=DeploymentStrategy(type="Recreate")))
     pods = await running.pods_become(2)
     await completes(running, "web:1", 2)
@@ -208,9 +213,9 @@ async def test_recreate_waits_for_the_last_old_pod(running):
     lingering = replace(lingering, metadata=replace(lingering.metadata, finalizers=("example.com/hold",)))
     await running.client.update(lingering)
     await set_image(running, "web:2")
-    await running.pods_become(0)
-    for _ in range(50):
-        assert set(await sets(running)) == {"web:1"}
+    await asyncio.sleep(10)  # virtual time advances only when the controllers are idle
+    assert await running.pods() == ()
+    assert set(await sets(running)) == {"web:1"}
     await running.client.patch(
         Pod, lingering.metadata.name, {"metadata": {"finalizers": None}}, namespace="default", type="merge"
     )

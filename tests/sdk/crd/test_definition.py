@@ -78,6 +78,8 @@ class Size(TypedDict, total=False):
     ("field", "expected"),
     [
         ((Literal["a", "b"], "b"), {"type": "string", "enum": ["a", "b"], "default": "b"}),
+        ((Annotated[int, Meta(gt=0, le=9)],), {**INT, "minimum": 0, "exclusiveMinimum": True, "maximum": 9}),
+        ((Annotated[int, Meta(ge=0, lt=9)],), {**INT, "minimum": 0, "maximum": 9, "exclusiveMaximum": True}),
         ((int | None, 5), {**INT, "nullable": True, "default": 5}),
         (
             (Annotated[str, Meta(pattern="^a", description="A.")],),
