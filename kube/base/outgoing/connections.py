@@ -41,19 +41,26 @@ class ConnectionPool:
     def __init__(self, pool: Mapping[str, Any] | None = None, **options: Any) -> None:
         self._pool = {"limit": 0, "socket_factory": _socket_with_keepalive, **(pool or {})}
         self._options = options
-        self._sessions: dict[str, aiohttp.ClientSession] = {}
-        """One session per SOCKS proxy URL. The session under "" handles direct connections and HTTP proxies."""
+        self._sessions: dict[tuple[str, str], aiohttp.ClientSession] = {}
+        """One session per SOCKS proxy URL and partition. The URL "" handles direct connections and HTTP proxies."""
         self._socks_errors: tuple[type[Exception], ...] = ()
 
     async def request(
-        self, method: str, url: URL, *, proxy: str, headers: Iterable[tuple[str, str]], **options: Any
+        self,
+        method: str,
+        url: URL,
+        *,
+        proxy: str,
+        headers: Iterable[tuple[str, str]],
+        partition: str = "",
+        **options: Any,
     ) -> aiohttp.ClientResponse:
         """Returns the response without reading its body. Raises one of ``FAILURES``.
 
         ``proxy`` is a validated URL, or "" for no proxy. ``options``, such as ``ssl`` and ``data``, are
-        passed to aiohttp.
+        passed to aiohttp. Only requests of the same ``partition`` share connections.
         """
-        session, route = self._prepare_request(url, proxy, headers)
+        session, route = self._prepare_request(url, proxy, headers, partition)
         return await self._wrap_socks_errors(
             session.request(method, url, allow_redirects=False, **route, **options)
         )
@@ -77,12 +84,12 @@ class ConnectionPool:
             raise SocksError(error) from error.__cause__ or error
 
     def _prepare_request(
-        self, url: URL, proxy: str, headers: Iterable[tuple[str, str]]
+        self, url: URL, proxy: str, headers: Iterable[tuple[str, str]], partition: str = ""
     ) -> tuple[aiohttp.ClientSession, dict[str, Any]]:
         """Return the session, and aiohttp's arguments for the headers and the proxy."""
         route: dict[str, Any] = {"headers": list(headers)}
         if not proxy or proxy.startswith("socks"):
-            return self._get_session(proxy), route
+            return self._get_session(proxy, partition), route
         parts = urlsplit(proxy)
         # Keep the credentials out of the URL, because aiohttp includes it in error messages.
         route["proxy"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
@@ -90,11 +97,12 @@ class ConnectionPool:
             login = unquote(f"{parts.username}:{parts.password or ''}").encode()
             header = "Proxy-Authorization", f"Basic {b64encode(login).decode()}"
             route.setdefault("proxy_headers" if url.scheme == "https" else "headers", []).append(header)
-        return self._get_session(""), route
+        return self._get_session("", partition), route
 
-    def _get_session(self, socks_proxy: str) -> aiohttp.ClientSession:
-        if socks_proxy not in self._sessions:
-            self._sessions[socks_proxy] = aiohttp.ClientSession(
+    def _get_session(self, socks_proxy: str, partition: str) -> aiohttp.ClientSession:
+        key = socks_proxy, partition
+        if key not in self._sessions:
+            self._sessions[key] = aiohttp.ClientSession(
                 connector=self._create_socks_connector(socks_proxy)
                 if socks_proxy
                 else aiohttp.TCPConnector(**self._pool),
@@ -102,7 +110,7 @@ class ConnectionPool:
                 trust_env=False,
                 **self._options,
             )
-        return self._sessions[socks_proxy]
+        return self._sessions[key]
 
     def _create_socks_connector(self, socks_proxy: str) -> aiohttp.TCPConnector:
         import aiohttp_socks as socks  # noqa: PLC0415  # lazy import: rarely needed

@@ -279,6 +279,9 @@ class HTTPTransport:
         self, credential: Credential | None, outgoing: HTTPRequest, watch_of: Request | None
     ) -> "aiohttp.ClientResponse":
         connections, url, route = self._prepare_request(credential, outgoing)
+        if watch_of is None and outgoing.path.startswith("/apis/coordination.k8s.io/"):
+            # Otherwise a new leader's informers take its connection, and its renewal waits for all their handshakes.
+            route["partition"] = "leases"
         try:
             with self._metrics.measure_request(outgoing.method, self._host) as attempt:
                 response = await connections.request(

@@ -582,3 +582,13 @@ async def test_a_lease_does_not_wait_behind_other_requests(world, monkeypatch):
     monkeypatch.setattr("kube.client.http.transport.MAX_REQUESTS", 0)
     async with asyncio.timeout(30):
         await world.client().create(Lease(metadata=ObjectMeta(name="leader", namespace="default")))
+
+
+async def test_a_watch_does_not_take_the_connection_of_a_lease(world, monkeypatch):
+    client = world.client()
+    lease = await client.create(Lease(metadata=ObjectMeta(name="leader", namespace="default")))
+    async with client.watch(ConfigMap, timeout_seconds=600):
+        monkeypatch.setattr(
+            "aiohttp.TCPConnector._create_connection", lambda *_: pytest.fail("a new connection")
+        )
+        await client.update(lease)
