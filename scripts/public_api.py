@@ -182,7 +182,7 @@ def format_signatures() -> str:
     for path, found in walk():
         if found.is_function:
             prefix = "async " if "async" in found.labels else ""
-            lines.append(prefix + found.signature(name=path))
+            lines.append(prefix + found.signature(name=path, return_type=True))
         elif found.is_class:
             lines.append(f"class {path}({', '.join(map(str, found.bases))})")
         else:
