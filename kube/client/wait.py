@@ -6,7 +6,7 @@ Modelled on client-go's ``UntilWithSync`` and ``RetryWatcher``, and on ``kubectl
 import asyncio
 import inspect
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kube.api.resources import Resource
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError
+from kube.base.process.descriptors import get_open_file_limit
 from kube.client.errors import WatchFellBehindError
 from kube.client.interface import Request, RequestOptions
 from kube.client.typed import TypedClient, build_request_options
@@ -22,6 +23,12 @@ from kube.client.watch_retrier import WatchRetrier
 
 WATCH_SECONDS: Final = 60
 """The watch timeout, which bounds how long a dead connection can go unnoticed."""
+POLL_SECONDS: Final = 1.0
+
+
+def create_watch_slots() -> asyncio.Semaphore:
+    """Returns the budget for the watches of an HTTP client's waits, each of which needs a connection."""
+    return asyncio.Semaphore(get_open_file_limit() // 8)
 
 
 async def watch_object_states(
@@ -30,8 +37,13 @@ async def watch_object_states(
     namespace: str,
     selectors: Mapping[str, Any],
     retries: WatchRetrier,
+    *,
+    slots: asyncio.Semaphore | None = None,
 ) -> AsyncGenerator[Collection[Any], None]:
-    """Yields the current set of matching objects after each change, restarting the watch as often as necessary."""
+    """Yields the current set of matching objects after each change, restarting the watch as often as necessary.
+
+    It polls while none of the ``slots`` is free.
+    """
     objects: dict[str, Any] = {}
     version = ""
     while True:
@@ -42,11 +54,16 @@ async def watch_object_states(
                 version = listed.resource_version
                 objects = {each.metadata.name: each for each in listed}
                 yield objects.values()
+            if slots is not None and slots.locked():
+                retries.failure = None
+                version = ""
+                await asyncio.sleep(POLL_SECONDS)
+                continue
             options = build_request_options(
                 resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors
             )
             request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
-            async with Watch[Any](client.transport, request) as events:
+            async with slots or nullcontext(), Watch[Any](client.transport, request) as events:
                 retries.failure = None
                 async for event in events:
                     saw_event, version = True, events.resource_version
@@ -66,7 +83,13 @@ class ObjectWaiter:
     """
 
     def __init__(
-        self, client: TypedClient, resource: Resource, name: str, namespace: str, **selectors: Any
+        self,
+        client: TypedClient,
+        resource: Resource,
+        name: str,
+        namespace: str,
+        slots: asyncio.Semaphore | None = None,
+        **selectors: Any,
     ) -> None:
         self.resource, self.name, self.namespace = resource, name, namespace
         self.objects: Collection[Any] = ()
@@ -76,7 +99,9 @@ class ObjectWaiter:
         self.selectors = (
             {"field_selector": fields.equality_selector("metadata.name", name)} if name else selectors
         )
-        self._states = watch_object_states(client, resource, namespace, self.selectors, self.retries)
+        self._states = watch_object_states(
+            client, resource, namespace, self.selectors, self.retries, slots=slots
+        )
 
     async def wait_until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
         """Waits until ``done`` is true for every object. Returns False on timeout.

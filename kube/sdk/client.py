@@ -66,7 +66,7 @@ from kube.client.typed import (
     TypedClient,
     build_request_options,
 )
-from kube.client.wait import ObjectWaiter, build_deleted_predicate
+from kube.client.wait import ObjectWaiter, build_deleted_predicate, create_watch_slots
 from kube.client.watch import Watch
 from kube.sdk.kinds import KindResolver
 from kube.sdk.pods import streams, targets
@@ -148,6 +148,7 @@ class Client(TypedClient):
         require_non_async_function("streams", streams)
         super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
         self._http: Any = transport if hasattr(transport, "open_websocket") else None
+        self._watch_slots = None if self._http is None else create_watch_slots()
         self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
         self.clock = SystemClock() if clock is None else clock
         """The clock that the client uses for timestamps."""
@@ -778,10 +779,11 @@ class Client(TypedClient):
                 resource,
                 "",
                 self._resolve_namespace(resource, namespace),
+                self._watch_slots,
                 label_selector=label_selector,
             )
         else:
-            wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
+            wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace), self._watch_slots)
         if not await wait.wait_until(goal.is_met, _timeout_to_seconds(timeout)):
             raise await self._build_timeout_error(wait, goal.timeout_hint())
         return tuple(map(goal.convert, wait.objects)) if is_many else cast("T", goal.convert(wait.last))
@@ -799,7 +801,7 @@ class Client(TypedClient):
         Raises TimeoutError after ``timeout``.
         """
         __tracebackhide__ = True
-        wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
+        wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace), self._watch_slots)
         if not await wait.wait_until(build_deleted_predicate(_get_uid(kind)), _timeout_to_seconds(timeout)):
             raise await self._build_timeout_error(wait)
 

@@ -8,13 +8,18 @@ from collections import Counter
 import pytest
 
 from benchmarks.cluster.scaling_workloads import manifest, pod, workload
-from kube import Cluster
+from kube import Client, Cluster, Operator, Webhook
+from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
+from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
 from kube.base.concurrency.checkpoints import report_backlog
+from kube.client import wait
+from kube.client.http import limiter
 from kube.simulation.loop import run
 from kube.store.apply import StateMachine
 from kube.store.member import Member
 from tests.apiserver.wire import served
+from tests.store.waiting import until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 
@@ -99,3 +104,57 @@ def test_a_replaced_state_machine_is_freed_without_the_garbage_collector():
         assert keys() is None
     finally:
         gc.enable()
+
+
+@pytest.fixture
+async def remote(monkeypatch):
+    """Yields a cluster and its HTTPS client, which has no reserve, and 256 open files as far as it knows."""
+    monkeypatch.setattr(limiter, "STALL_SECONDS", 3600)
+    monkeypatch.setattr(wait, "get_open_file_limit", lambda: 256)
+    async with (
+        Cluster(nodes=0, controllers=(), scheduler=False, listen=("127.0.0.1", 0)) as cluster,
+        Client.from_kubeconfig(cluster.kubeconfig()) as client,
+    ):
+        yield cluster, client
+
+
+@pytest.mark.long
+async def test_reads_leases_and_callbacks_pass_the_writes_that_wait_for_a_webhook(remote):
+    cluster, client = remote
+    called = []
+    release = asyncio.Event()
+
+    async def validate(obj):
+        called.append(obj)
+        await release.wait()
+        await client.create(ConfigMap(metadata=ObjectMeta(generate_name="audit-")))
+
+    kinds = (ConfigMap, Secret, ServiceAccount)
+    webhooks = [Webhook(kind, validate=validate, label_selector="unit", timeout=30) for kind in kinds]
+    async with Operator(webhooks=webhooks).running(cluster.client), asyncio.TaskGroup() as tasks:
+        for kind in kinds:
+            for number in range(50):
+                tasks.create_task(client.create(manifest("v1", kind.__name__, number)))
+        await until(lambda: len(called) == limiter.MAX_REQUESTS)
+        await client.get("namespace/default")
+        await client.create(manifest("coordination.k8s.io/v1", "Lease", 0))
+        release.set()
+    assert len(await client.list(ConfigMap, namespace="default", label_selector="!unit")) == 150
+
+
+@pytest.mark.long
+async def test_waits_beyond_the_open_file_limit_finish_without_a_watch(remote):
+    cluster, client = remote
+    objects = [await cluster.client.create(manifest("v1", "ConfigMap", number)) for number in range(100)]
+    checks = Counter()
+
+    def is_done(obj):
+        checks[obj.metadata.name] += 1
+        return obj.data
+
+    waits = [asyncio.create_task(client.wait_for(obj, is_done, timeout=60)) for obj in objects]
+    # A wait with a watch checks an unchanged object only once.
+    await until(lambda: sum(count > 1 for count in checks.values()) == 100 - 32)
+    for obj in objects:
+        await cluster.client.patch(obj, {"data": {"a": "b"}})
+    assert [each.data for each in await asyncio.gather(*waits)] == [{"a": "b"}] * 100

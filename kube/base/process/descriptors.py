@@ -19,6 +19,9 @@ if sys.platform == "win32":
     def raise_open_file_limit() -> None:
         """Does nothing, because Windows has no open file limit to raise."""
 
+    def get_open_file_limit() -> int:
+        return _FALLBACK_OPEN_FILE_LIMIT
+
     def are_file_descriptors_scarce() -> bool:
         """Returns False, because Windows has no open file limit."""
         return False
@@ -38,15 +41,17 @@ else:
             except (ValueError, OSError):
                 wanted //= 2
 
+    def get_open_file_limit() -> int:
+        import resource  # noqa: PLC0415  # see above
+
+        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        return _FALLBACK_OPEN_FILE_LIMIT if limit == resource.RLIM_INFINITY else limit
+
     def are_file_descriptors_scarce() -> bool:
         """Returns whether the process has almost run out of file descriptors. The OS always allocates the
         lowest free descriptor, so opening a file shows how many are in use.
         """
-        import resource  # noqa: PLC0415  # see above
-
-        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        if limit == resource.RLIM_INFINITY:
-            return False
+        limit = get_open_file_limit()
         try:
             descriptor = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:

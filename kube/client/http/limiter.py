@@ -2,20 +2,33 @@
 
 import asyncio
 from collections import OrderedDict
+from contextvars import ContextVar
 from typing import Final
 
-MAX_REQUESTS: Final = 96
+MAX_REQUESTS: Final = 64
+"""The limit for each class of requests; see ``classify_request``."""
 MAX_SIMILAR_REQUESTS: Final = 32
 """The limit for one verb and resource. It leaves room for other requests."""
 RESERVE: Final = MAX_SIMILAR_REQUESTS
 STALL_SECONDS: Final = 1.0
 
+IS_IN_WEBHOOK: Final = ContextVar("kube_in_webhook", default=False)
+"""Set while an ``Operator`` runs a webhook. Its requests have their own limits, because others wait for them."""
+
+
+def classify_request(verb: str, plural: str) -> str:
+    """A busy server or a webhook delays writes. Reads and a leader's renewals must not queue behind those."""
+    if plural == "leases":
+        return "leases"
+    return "reads" if verb in ("get", "list") else "writes"
+
 
 class RequestLimiter:
     """A FIFO semaphore with a reserve against deadlocks.
 
-    The running requests may all wait for a webhook that calls back through the same client. Its calls are then
-    at the end of the queue. So if no request ends for ``STALL_SECONDS``, the newest ones may exceed the limit.
+    The running requests may all wait for a hand-written webhook server that writes through the same client. Its
+    calls are then at the end of the queue. So if no request ends for ``STALL_SECONDS``, the newest ones may exceed
+    the limit.
     """
 
     def __init__(self, limit: int) -> None:

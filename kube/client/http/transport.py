@@ -34,7 +34,13 @@ from kube.client.http.codec import (
     encode_request,
 )
 from kube.client.http.identity import AuthHeaders, Headers
-from kube.client.http.limiter import MAX_REQUESTS, MAX_SIMILAR_REQUESTS, RequestLimiter
+from kube.client.http.limiter import (
+    IS_IN_WEBHOOK,
+    MAX_REQUESTS,
+    MAX_SIMILAR_REQUESTS,
+    RequestLimiter,
+    classify_request,
+)
 from kube.client.http.metrics import RestMetrics
 from kube.client.interface import Request, WatchSink
 from kube.client.kubeconfig.connection import Connection, normalize_server_url
@@ -126,10 +132,7 @@ class HTTPTransport:
         """The exceptions that the HTTP libraries raise if a server is unreachable."""
         self._watches = TaskOwner("watches")
         self._is_closed = False
-        self._limiter = RequestLimiter(MAX_REQUESTS)
-        self._lease_limiter = RequestLimiter(MAX_SIMILAR_REQUESTS)
-        """Leases have their own limit, because a busy server delays other writes longer than a leader can wait."""
-        self._limiters_by_kind: WeakValueDictionary[tuple[str, ...], RequestLimiter] = WeakValueDictionary()
+        self._limiters: WeakValueDictionary[tuple[object, ...], RequestLimiter] = WeakValueDictionary()
         self._streams: dict[_WatchStream, None] = {}
         self._log = get_logger(__name__).bind(server=connection.server)
 
@@ -142,7 +145,7 @@ class HTTPTransport:
         Raises ApiError.
         """
         outgoing = HTTPRequest("GET", path, query, b"", "")
-        async with self._limit_concurrency("raw"), await self._send(outgoing) as response:
+        async with self._limit_concurrency("get", "", ""), await self._send(outgoing) as response:
             data = await self._read_body(response)
             if response.status >= 400:
                 text = data.decode("utf-8", "replace").strip()
@@ -227,11 +230,16 @@ class HTTPTransport:
         raise error
 
     @asynccontextmanager
-    async def _limit_concurrency(self, *kind: str) -> AsyncGenerator[None, None]:
+    async def _limit_concurrency(
+        self, verb: str, plural: str, subresource: str
+    ) -> AsyncGenerator[None, None]:
         """Waits until another request of this kind may be sent. Raises ClientClosedError."""
         was_closed = self._is_closed
-        similar = self._limiters_by_kind.setdefault(kind, RequestLimiter(MAX_SIMILAR_REQUESTS))
-        total = self._lease_limiter if "leases" in kind else self._limiter
+        pool = IS_IN_WEBHOOK.get(), classify_request(verb, plural)
+        total = self._limiters.setdefault(pool, RequestLimiter(MAX_REQUESTS))
+        similar = self._limiters.setdefault(
+            (pool, verb, plural, subresource), RequestLimiter(MAX_SIMILAR_REQUESTS)
+        )
         async with similar, total:
             # Starting the other calls of a large gather can take so long that a new connection would time out.
             await asyncio.sleep(0)

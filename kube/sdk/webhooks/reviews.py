@@ -18,6 +18,7 @@ from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
 from kube.client.classes.incomplete import decode_incomplete, to_tree_without_defaults
 from kube.client.classes.merge import merge_changes
+from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.kinds import get_api_version_and_kind, get_user_class
 from kube.sdk.client import Client
 from kube.sdk.convert import to_dict
@@ -70,6 +71,7 @@ class Reviewer:
         await self._tasks.aclose()
 
     async def _answer(self, path: str, route: Route, request: Tree) -> Tree:
+        IS_IN_WEBHOOK.set(True)
         hook = route.hook
         warnings: list[object] = []
         try:

@@ -577,13 +577,6 @@ async def test_many_calls_share_few_connections_which_watches_do_not_use_up(worl
     assert len(opened) == 5 + 4
 
 
-async def test_a_lease_does_not_wait_behind_other_requests(world, monkeypatch):
-    monkeypatch.setattr(limiter, "STALL_SECONDS", 3600)
-    monkeypatch.setattr("kube.client.http.transport.MAX_REQUESTS", 0)
-    async with asyncio.timeout(30):
-        await world.client().create(Lease(metadata=ObjectMeta(name="leader", namespace="default")))
-
-
 async def test_a_watch_does_not_take_the_connection_of_a_lease(world, monkeypatch):
     client = world.client()
     lease = await client.create(Lease(metadata=ObjectMeta(name="leader", namespace="default")))
