@@ -26,8 +26,6 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from msgspec.structs import replace
-
 from benchmarks import busy
 from benchmarks.results import Result, Row, Timeline
 
@@ -229,7 +227,7 @@ def measure(name: str, arguments: list[str]) -> Result:
     finally:
         if sys.stderr.isatty():
             print(file=sys.stderr)
-    result.rows = [replace(row, bar=None) for row in result.rows if row.samples]
+    result.rows = [row for row in result.rows if row.samples]
     result.checks = result.check_thresholds()
     result.machine["busy"] = report.meter.share(report.orphan_seconds)
     result.notes += busy.warning(result.machine)

@@ -16,12 +16,13 @@ RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99
 
 
 class Row(Struct):
-    """One measurement. ``bar`` is a target that a benchmark may show in its own summary. It is not saved."""
+    """One measurement."""
 
     name: str
     unit: str
     samples: Annotated[list[Finite], Meta(min_length=1)]
     bar: Finite | None = None
+    """Unused. Results up to release 0.5.0 have the project's own target here."""
     better: Literal["less", "more"] = "less"
     chart: str = ""
     """The title of the row's chart. Rows with the same title and unit share a scale."""
@@ -33,14 +34,6 @@ class Row(Struct):
     @property
     def median(self) -> float:
         return statistics.median(self.samples)
-
-    @property
-    def target(self) -> str:
-        """The target, and whether the median meets it. Empty if there is no target."""
-        if self.bar is None:
-            return ""
-        is_met = self.median <= self.bar if self.better == "less" else self.median >= self.bar
-        return f"{self.bar:,.10g} {'met' if is_met else 'missed'}"
 
 
 class Timeline(Struct):

@@ -50,9 +50,9 @@ class Sample:
     def milliseconds(self, rank: int) -> float:
         return percentile(self.latencies, rank) * 1e3
 
-    def add_to(self, report: Report, name: str, bar: float | None = None) -> None:
+    def add_to(self, report: Report, name: str) -> None:
         """Add rows for the rate, the latencies and the costs."""
-        report.row(name, "1/s", bar=bar, better="more", chart="Throughput").samples.append(self.rate)
+        report.row(name, "1/s", better="more", chart="Throughput").samples.append(self.rate)
         for rank in (50, 99):
             report.row(f"{name}: p{rank}", "ms", chart="Latency").samples.append(self.milliseconds(rank))
         self.add_costs_to(report, name)

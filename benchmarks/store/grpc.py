@@ -278,5 +278,5 @@ def _compare(report: Report, rows: dict[_Case, Rows]) -> None:
             if not target.startswith("kube") or not other[0].startswith("etcd") or [*other[1:]] != form:
                 continue
             name = f"{op} {size} B, {clients} clients, {members} on {medium}, {sync}: {target} of {other[0]}"
-            share = report.row(name, "times", bar=0.25, better="more", chart="The rate beside etcd's")
+            share = report.row(name, "times", better="more", chart="The rate beside etcd's")
             share.samples += [own / their for own, their in zip(ours.rates, theirs.rates, strict=True)]

@@ -59,12 +59,8 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: Namespace) -> None:
     require_linux()
-    bars = {1: 400.0}
-    rows = {
-        replicas: report.row(f"a key, {replicas} replicas", "B", bar=bars.get(replicas))
-        for replicas in options.replicas
-    }
-    further = report.row("each further replica", "B", bar=150.0)
+    rows = {replicas: report.row(f"a key, {replicas} replicas", "B") for replicas in options.replicas}
+    further = report.row("each further replica", "B")
     for _ in report.runs(options.runs):
         used = {}
         for replicas, row in rows.items():

@@ -64,7 +64,7 @@ def run(report: Report, options: Namespace) -> None:
         os.sync()  # otherwise the system would still write these pages during the measurement
         held = report.row("the directory", "MB")
         held.samples.append(sum(each.stat().st_size for each in data.rglob("*") if each.is_file()) / 1e6)
-        opening = report.row("opened", "s", bar=10.0)
+        opening = report.row("opened", "s")
         for number in report.runs(options.runs):
             if options.cold:
                 forget(data)

@@ -122,12 +122,6 @@ async def settled(store: LocalStore) -> list[Member]:
 
 
 LOOPS: dict[str, Loop] = {"asyncio": asyncio.run, "uvloop": run_as_kube_up}
-ONE_CLIENT_BAR = {"asyncio": 50.0, "uvloop": 25.0}
-
-
-def _bar(options: Namespace, op: str, size: int, clients: int, loop: str) -> float | None:
-    barred = op in WRITES_KEYS and size == 256 and options.replicas == 3 and options.directory is None
-    return {1: ONE_CLIENT_BAR[loop], 64: 60_000.0}.get(clients) if barred else None
 
 
 def add_options(parser: Parser) -> None:
@@ -148,8 +142,7 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     for op, size, clients, loop in product(options.ops, options.sizes, options.clients, options.loops):
         unit, better = ("us", "less") if clients == 1 else ("1/s", "more")
-        bar = _bar(options, op, size, clients, loop)
-        row = report.row(f"{op} {size} B, {clients} clients, {loop}", unit, bar=bar, better=better)
+        row = report.row(f"{op} {size} B, {clients} clients, {loop}", unit, better=better)
 
         async def sample(row: Row = row, op: str = op, size: int = size, clients: int = clients) -> None:
             seconds = await measure(options, op, size, clients)

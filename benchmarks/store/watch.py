@@ -67,8 +67,8 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     without = report.row("acknowledged, no watch", "ms")
     acknowledged = report.row(f"acknowledged, {options.watches:,} watches", "ms")
-    added = report.row("added to the acknowledgement", "ms", bar=1.0)
-    delivered = report.row("last watch has the event", "ms", bar=100.0)
+    added = report.row("added to the acknowledgement", "ms")
+    delivered = report.row("last watch has the event", "ms")
     for _ in report.runs(options.runs):
         alone, _ = asyncio.run(measure(0, options.writes))
         watched, last = asyncio.run(measure(options.watches, options.writes))
