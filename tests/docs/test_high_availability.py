@@ -25,11 +25,9 @@ SERVERS = {
 }
 """The commands that run until they are stopped, and what each prints when it is ready."""
 
-
 def commands() -> list[str]:
     found = re.findall(r"^```sh\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
-    return [line for block in found for line in block.splitlines() if "pytest" not in line]
-
+    return [line for block in found for line in block.splitlines()]
 
 @pytest.fixture
 def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
@@ -42,7 +40,7 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
         command = command.replace(":2379", f":{store}").replace("--port 6444", f"--port {two}")
         command = command.replace("store serve", f"store serve --listen-client-urls http://127.0.0.1:{store}")
         command = re.sub(r"kube up(?!.*--port)", f"kube up --port {one}", command)
-        command = command.replace(".venv/bin/kube", f"exec {shlex.quote(sys.executable)} -m kube.cli.main")
+        command = re.sub("^kube ", f"exec {shlex.quote(sys.executable)} -m kube.cli.main ", command)
         command = re.sub("^kubectl", shlex.quote(kubectl_path), command)
         running.append(
             subprocess.Popen(
@@ -60,7 +58,6 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
     yield start
     for process in reversed(running):
         interrupt(process)
-
 
 def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
     def looked(command: str, holds: Callable[[str], bool]) -> None:
@@ -91,7 +88,7 @@ def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
     }
     control_planes = []
     for command in commands():
-        if command.startswith(".venv/bin/kube "):
+        if command.startswith("kube "):
             process = shell(command)
             said(process, next(line for name, line in SERVERS.items() if f"kube {name}" in command))
             if "kube up" in command:
