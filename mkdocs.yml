@@ -55,13 +55,10 @@ nav:
   - Testing webhooks: docs/guides/testing-webhooks.md
   - Scripted pods: docs/guides/scripted-pods.md
   - kube shake: docs/guides/shake.md
-  - kube shake without a test script: docs/guides/shake-projects.md
-  - Continuous integration: docs/start/ci.md
 - Use its API from any client:
   - The watch API: docs/start/watching.md
   - Replacing envtest: docs/start/envtest.md
   - Replacing kind: docs/start/kind.md
-  - Go, Java, Rust and TypeScript: docs/start/other-languages.md
   - Authentication, authorization and audit: docs/guides/access.md
   - kube why: docs/guides/why.md
   - Dashboard: docs/guides/dashboard.md
@@ -78,7 +75,6 @@ nav:
   - Runtimes: docs/guides/runtimes.md
   - Images and registries: docs/guides/images.md
   - Reaching an app: docs/guides/reach.md
-  - Devices: docs/guides/devices.md
   - Joining machines: docs/guides/joining.md
   - The store: docs/guides/store.md
   - High availability: docs/guides/high-availability.md
@@ -102,9 +98,7 @@ nav:
   - Kubernetes versions: docs/reference/versions.md
   - Controllers: docs/reference/controllers.md
   - Networking: docs/reference/networking.md
-  - Configuration files: docs/guides/files.md
 - The project:
-  - All pages: docs/README.md
   - Security: SECURITY.md
   - Changelog: CHANGELOG.md
   - Contributing: CONTRIBUTING.md
@@ -113,8 +107,6 @@ nav:
   - Actors: docs/design/actors.md
   - Event loop: docs/design/event-loop.md
   - Store design: docs/design/store-design.md
-  - Scheduler design: docs/design/scheduler-design.md
-  - Controller design: docs/design/controllers-design.md
-  - Node design: docs/design/node-design.md
+  - Components: docs/design/components.md
   - kube shake design: docs/design/shake-design.md
   - Simulation testing: docs/design/simulation-testing.md

@@ -25,6 +25,7 @@ DOCUMENTS = sorted([REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md
 MAKE_ONLY = re.compile(r"make (test|check|docs|format|install|bench|sim|mutants|clean)\b")
 """These commands run this test or take too long. The test only checks that the targets exist."""
 
+
 @dataclass(frozen=True)
 class Block:
     document: Path
@@ -40,20 +41,25 @@ class Block:
     def has_tests(self) -> bool:
         return re.search(r"^(async )?def test_", self.text, re.MULTILINE) is not None
 
+
 def blocks(document: Path) -> Iterator[Block]:
     text = document.read_text()
     for match in re.finditer(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         line = text.count("\n", 0, match.start()) + 2
         yield Block(document, line, match.group(1), match.group(2))
 
+
 NAMED = re.compile(r"# (\w+\.py)\n")
 """The first line of a snippet that is a file of its own."""
 SNIPPETS = [block for document in DOCUMENTS for block in blocks(document) if block.language == "python"]
 
+
 def _is_simulation(text: str) -> bool:
     return re.search("^(nodes|pods|failures|images|workloads):", text, re.MULTILINE) is not None
 
+
 YAML = [block for document in DOCUMENTS for block in blocks(document) if block.language == "yaml"]
+
 
 @pytest.mark.parametrize("block", YAML, ids=lambda block: block.name)
 def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
@@ -69,6 +75,7 @@ def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
         (tmp_path / "s.yaml").write_bytes(data)
         ClusterScript.read(tmp_path / "s.yaml")
 
+
 def run(arguments: list[str], folder: Path, home: Path) -> None:
     done = subprocess.run(
         [sys.executable, *arguments],
@@ -80,12 +87,14 @@ def run(arguments: list[str], folder: Path, home: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
 
+
 def run_pytest(folder: Path) -> None:
     run(
         ["-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", str(folder), str(folder)],
         folder,
         folder,
     )
+
 
 @pytest.mark.long
 @pytest.mark.parametrize(
@@ -100,6 +109,7 @@ def test_python_snippet(block: Block, tmp_path: Path) -> None:
     else:
         run([str(script)], REPOSITORY, tmp_path)
 
+
 @pytest.mark.long
 def test_files_that_pages_name(tmp_path: Path) -> None:
     """Readers copy them into one folder, and run all tests there in one process."""
@@ -109,6 +119,7 @@ def test_files_that_pages_name(tmp_path: Path) -> None:
             (tmp_path / name[1]).write_text(block.text)
     run_pytest(tmp_path)
 
+
 def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
     """Each command of a console block, with the lines that it should print."""
     lines = block.text.replace("\\\n", "").splitlines()
@@ -116,15 +127,18 @@ def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
     for start_, end in zip(starts, [*starts[1:], len(lines)], strict=True):
         yield lines[start_][2:].split("  #")[0].rstrip(), lines[start_ + 1 : end]
 
+
 GENERATED = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?= |$)")
 """The random end of a pod's name."""
 AGE = re.compile(r"\b(\d+[smh])+\b")
 PORT = re.compile(r"(?<=127\.0\.0\.1:)\d+")
 
+
 def form(line: str, *, ages: bool) -> str:
     """The parts of a line that are the same each time. ``ages``: whether its durations vary."""
     line = GENERATED.sub("-NAME", PORT.sub("PORT", line))
     return " ".join((AGE.sub("AGE", line) if ages else line).split())
+
 
 def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
     """Whether the expected lines occur in their order, perhaps with others between them. One that ends in …
@@ -136,6 +150,7 @@ def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
         for wanted in (form(line, ages=ages) for line in expected)
     )
 
+
 REAL = ("images.md", "real-nodes.md")
 """Pages about real containers, which test_real_containers runs."""
 ELSEWHERE = (*REAL, "watching.md")
@@ -145,6 +160,7 @@ CONSOLE = [
     for document in DOCUMENTS
     if document.name not in ELSEWHERE and any(block.language == "console" for block in blocks(document))
 ]
+
 
 @pytest.mark.long
 @pytest.mark.parametrize("document", CONSOLE)
@@ -219,6 +235,7 @@ def test_commands(document: Path, tmp_path: Path) -> None:
         for each in etcds:
             each.kill()
 
+
 def etcd(command: str, home: Path) -> Server:
     """A running etcd with its data in ``home``."""
     _, *arguments = command.replace("~", str(home)).split()
@@ -227,6 +244,7 @@ def etcd(command: str, home: Path) -> Server:
     server.start()
     return server
 
+
 def etcdctl() -> Path:
     """The etcdctl that ``KUBE_TEST_ETCDCTL`` names, or the installed one."""
     path = os.environ.get("KUBE_TEST_ETCDCTL") or shutil.which("etcdctl")
@@ -234,8 +252,10 @@ def etcdctl() -> Path:
         missing("etcdctl", "not installed, and KUBE_TEST_ETCDCTL names none")
     return Path(path or "").resolve()
 
+
 LOOKS = re.compile(r"(\.venv/bin/)?(kubectl (get|logs|exec)|kube why|node) ")
 """Commands that only look. They are repeated until they show what is expected, because the cluster needs a moment."""
+
 
 def _run(command: str, expected: list[str], environment: dict[str, str]) -> None:
     deadline = time.monotonic() + READY

@@ -25,9 +25,11 @@ SERVERS = {
 }
 """The commands that run until they are stopped, and what each prints when it is ready."""
 
+
 def commands() -> list[str]:
     found = re.findall(r"^```sh\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
     return [line for block in found for line in block.splitlines()]
+
 
 @pytest.fixture
 def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
@@ -58,6 +60,7 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
     yield start
     for process in reversed(running):
         interrupt(process)
+
 
 def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
     def looked(command: str, holds: Callable[[str], bool]) -> None:

@@ -49,8 +49,8 @@ def test_every_link_leads_to_a_file_and_a_heading() -> None:
     assert broken == []
 
 
-def test_the_index_lists_every_page() -> None:
-    listed = {target for target, _ in links(DOCS / "README.md")}
+def test_the_readme_lists_every_page() -> None:
+    listed = {target for target, _ in links(REPOSITORY / "README.md")}
     assert set(DOCS.glob("*/*.md")) - listed == set()
 
 
@@ -63,6 +63,17 @@ def test_pages_for_users_name_no_private_module(page: Path) -> None:
 @pytest.mark.parametrize("page", FOR_USERS, ids=lambda page: page.name)
 def test_code_is_in_fenced_blocks_where_the_tests_find_it(page: Path) -> None:
     assert re.findall(r"\n\n {4}\S.*", prose(page)) == []
+
+
+def test_code_blocks_fit_the_width_of_the_site() -> None:
+    too_wide = [
+        f"{page.name}: {line}"
+        for page in sorted({*DOCUMENTS, *REPOSITORY.glob("*.md")} - {DOCS / "reference/commands.md"})
+        for block in re.findall(r"(?ms)^```.*?^```$", page.read_text(encoding="utf-8"))
+        for line in block.splitlines()
+        if len(line) > 82
+    ]
+    assert too_wide == []
 
 
 def test_the_readme_of_a_release_has_only_absolute_links() -> None:
