@@ -22,12 +22,22 @@ from kube.base.concurrency.cost import SLICE, items_per_time_slice
 T = TypeVar("T")
 
 Queue = Literal[
-    "heartbeats", "watches", "requests", "informers", "controllers", "scheduler", "pods", "events", "writes"
+    "heartbeats",
+    "handshakes",
+    "watches",
+    "requests",
+    "informers",
+    "controllers",
+    "scheduler",
+    "pods",
+    "events",
+    "writes",
 ]
 """The kinds of work. "writes" are clients' writes that have not begun, and "requests" is all other work on requests."""
 
 _THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
     "heartbeats": ("writes",),
+    "handshakes": ("writes",),
     "watches": ("writes",),
     "informers": ("writes",),
     "controllers": ("writes",),
@@ -41,6 +51,8 @@ THROTTLE_ITERATIONS: Final = 3
 MAX_PAUSE_SECONDS: Final = 0.01
 MAX_PAUSE_ITERATIONS: Final = 32
 """A throttled queue starts one unit of work whenever either limit is reached, so it never starves."""
+MIN_PAUSE_ITERATIONS: Final = 4
+"""It pauses at least this long, because one write can cause more work than fits into an iteration."""
 _LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE}
 """Writing the Events of a pod takes longer than starting it."""
 _HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
@@ -139,11 +151,12 @@ class _EventLoopTimeSlice:
         """Starts a new time slice and wakes waiting tasks."""
         self.throttled = max(0, self.throttled - 1)
         self.pause = max(0, self.pause - 1)
-        if now - self.began >= MAX_PAUSE_SECONDS:
+        paused_iterations = MAX_PAUSE_ITERATIONS - self.pause
+        if paused_iterations >= MIN_PAUSE_ITERATIONS and now - self.began >= MAX_PAUSE_SECONDS:
             self.pause = 0
         if not self.throttled:
             # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
-            self._wake(self.entered + self.entered // 2 + _SHORT_QUEUE_LENGTH)
+            self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
         elif not self.pause:
             self._wake(1)
         self.entered = 0
