@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from string import Template
 
 import pytest
 
@@ -218,7 +219,7 @@ def test_commands(document: Path, tmp_path: Path) -> None:
                         "ETCDCTL_ENDPOINTS": said(serving, r"at (http://\S+)")[1],
                     }
                 elif server.startswith("kube store member "):
-                    members.append(kube(home, *server.split()[1:]))
+                    members.append(kube(home, *Template(server).substitute(environment).split()[1:]))
                     said(members[-1], r"serves etcd's API at")
                 elif match := re.fullmatch(r"export (\w+)=(.*)", command):
                     environment[match.group(1)] = match.group(2).replace("~", str(home))
