@@ -200,7 +200,7 @@ WORKLOADS: dict[str, Callable[[int], list[Manifest]]] = {
     "ReplicaSet": lambda n: [workload("ReplicaSet", n)],
     "ReplicaSetBesideOrphans": lambda n: [
         workload("ReplicaSet", n),
-        pod(n) | {"metadata": {"name": name(n)}},
+        pod(n, schedulerName="none") | {"metadata": {"name": name(n)}},  # it takes no room on a node
     ],
     "StatefulSet": lambda n: [workload("StatefulSet", n)],
     "DaemonSet": lambda n: [workload("DaemonSet", n, nodeSelector={HOSTNAME: f"node-{n % 48 + 1}"})],
