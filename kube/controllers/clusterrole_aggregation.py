@@ -18,6 +18,15 @@ def _index_aggregated_roles(role: ClusterRole) -> tuple[str, ...]:
     return () if role.aggregation_rule is None else ("",)
 
 
+def _depends_on(aggregated: ClusterRole, other: ClusterRole | None) -> bool:
+    if other is None or aggregated.aggregation_rule is None:
+        return False
+    return other.metadata.name == aggregated.metadata.name or any(
+        labels.matches_if_selector_is_valid(selector, other.metadata.labels)
+        for selector in aggregated.aggregation_rule.cluster_role_selectors
+    )
+
+
 def aggregate_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
     """Returns the deduplicated rules of the selected roles, ordered by selector and then by role name. Raises
     SelectorError.
@@ -40,7 +49,7 @@ def aggregate_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[Po
 
 
 class ClusterRoleAggregationController:
-    """Work queue keys are the names of aggregated ClusterRoles. A change to any role requeues all of them."""
+    """Work queue keys are the names of aggregated ClusterRoles."""
 
     name = "clusterrole-aggregation"
     workers = 1
@@ -66,7 +75,8 @@ class ClusterRoleAggregationController:
             == (new.rules, new.aggregation_rule, new.metadata.labels)
         ):
             return ()
-        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED_ROLES_INDEX, "")]
+        aggregated = self._roles.by_index(_AGGREGATED_ROLES_INDEX, "")
+        return [role.metadata.name for role in aggregated if _depends_on(role, old) or _depends_on(role, new)]
 
     async def reconcile(self, key: str) -> Result:
         role = self._roles.get("", key)

@@ -7,9 +7,13 @@ import pytest
 
 from benchmarks.cluster.scaling import Workload
 from kube import Cluster
+from kube.api.types import admissionregistration_v1 as admission
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.admission.policies.hooks import CompiledPolicyCache
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.base.clock import LoopClock
 from kube.client.cache import store
+from kube.controllers import clusterrole_aggregation
 from kube.controllers.framework import ownership
 from kube.simulation.loop import run
 
@@ -70,3 +74,31 @@ def test_pods_of_different_owners_share_the_updates_of_their_managed_fields(monk
     monkeypatch.setattr(ManagedFieldsTracker, "_managed_fields_after_update", record_kind)
     run(count_calls_per_unit("ReplicaSet", 2 * FEW))
     assert computed.count("Pod") < FEW
+
+
+@pytest.mark.long
+def test_roles_that_no_rule_selects_are_not_aggregated(monkeypatch):
+    seen = set()
+    aggregate = clusterrole_aggregation.aggregate_rules
+
+    def record_names(role, roles):
+        seen.update(each.metadata.name for each in roles)
+        return aggregate(role, roles)
+
+    monkeypatch.setattr(clusterrole_aggregation, "aggregate_rules", record_names)
+    run(count_calls_per_unit("ClusterRole", MANY))
+    assert "view" in seen
+    assert f"unit-{MANY - 1}" not in seen
+
+
+def test_a_new_policy_does_not_rebuild_the_others():
+    def build(name):
+        metadata = ObjectMeta(name=name)
+        spec = admission.ValidatingAdmissionPolicyBindingSpec(policy_name=name)
+        binding = admission.ValidatingAdmissionPolicyBinding(metadata=metadata, spec=spec)
+        return admission.ValidatingAdmissionPolicy(metadata=metadata), binding
+
+    policies, bindings = zip(build("a"), build("b"), strict=True)
+    cache = CompiledPolicyCache(repr)
+    [before] = cache.get_policies_with_bindings(policies[:1], bindings[:1])
+    assert cache.get_policies_with_bindings(policies, bindings)[0] is before

@@ -344,7 +344,7 @@ MUTANTS = (
     _of_administrators(
         "rules-of-new-parts-not-gathered",
         "controllers/clusterrole_aggregation.py",
-        '        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED_ROLES_INDEX, "")]',
+        "        return [role.metadata.name for role in aggregated if _depends_on(role, old) or _depends_on(role, new)]",
         "        return [] if new is None else [new.metadata.name]",
         "the cluster converges once faults stop",
         controller="clusterrole-aggregation",

@@ -46,7 +46,7 @@ class CompiledPolicyCache(Generic[Compiled]):
     def __init__(self, compiler: Callable[[Any], Compiled]) -> None:
         self._compile = compiler
         self._seen: tuple[Sequence[Policy], Sequence[Binding]] | None = None
-        self._compiled: dict[str, tuple[Policy, Compiled]] = {}
+        self._by_name: dict[str, tuple[list[Binding], PolicyWithBindings[Compiled]]] = {}
         self._hooks: tuple[PolicyWithBindings[Compiled], ...] = ()
 
     def get_policies_with_bindings(
@@ -56,26 +56,29 @@ class CompiledPolicyCache(Generic[Compiled]):
         same two list objects.
         """
         if self._seen is None or self._seen[0] is not policies or self._seen[1] is not bindings:
-            bound: dict[str, list[tuple[Binding, MatchCriteria]]] = {}
+            bound: dict[str, list[Binding]] = {}
             for binding in bindings:
-                match = build_match_criteria(binding.spec.match_resources)
-                bound.setdefault(binding.spec.policy_name, []).append((binding, match))
-            used = [policy for policy in policies if policy.metadata.name in bound]
-            self._compiled = {
-                policy.metadata.name: (policy, self._compile_if_changed(policy)) for policy in used
+                bound.setdefault(binding.spec.policy_name, []).append(binding)
+            self._by_name = {
+                policy.metadata.name: (own, self._build_if_changed(policy, own))
+                for policy in policies
+                if (own := bound.get(policy.metadata.name))
             }
-            self._hooks = tuple(
-                PolicyWithBindings(
-                    policy,
-                    build_match_criteria(policy.spec.match_constraints),
-                    self._compiled[policy.metadata.name][1],
-                    tuple(bound[policy.metadata.name]),
-                )
-                for policy in used
-            )
+            self._hooks = tuple(hook for _, hook in self._by_name.values())
             self._seen = (policies, bindings)
         return self._hooks
 
-    def _compile_if_changed(self, policy: Policy) -> Compiled:
-        known = self._compiled.get(policy.metadata.name)
-        return known[1] if known is not None and known[0] is policy else self._compile(policy)
+    def _build_if_changed(self, policy: Policy, bindings: list[Binding]) -> PolicyWithBindings[Compiled]:
+        known_bindings, known = self._by_name.get(policy.metadata.name, (None, None))
+        if known is None or known.policy is not policy:
+            compiled = self._compile(policy)
+        elif known_bindings == bindings:
+            return known
+        else:
+            compiled = known.compiled
+        return PolicyWithBindings(
+            policy,
+            build_match_criteria(policy.spec.match_constraints),
+            compiled,
+            tuple((each, build_match_criteria(each.spec.match_resources)) for each in bindings),
+        )
