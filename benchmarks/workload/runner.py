@@ -107,6 +107,7 @@ class _StepRun:
         """When each write was sent, by collection and resulting version."""
         self._unchanged = 0
         self._was_queued = False
+        self._earlier_resumptions = self._count_resumptions()
 
         run.generator.start_clock()
         self._began = run.generator.began
@@ -353,9 +354,14 @@ class _StepRun:
             self._measurement.times[WATCH_LAG].extend(lags)
             del watch.versions[:], watch.times[:]
 
+    def _count_resumptions(self) -> int:
+        return sum(each.resumptions for each in (*self._observer.watches.values(), *self._watchers))
+
     def _list_notes(self) -> Iterator[str]:
         if any(pool.throttled for pool in self._pools):
             yield "the server answered requests with 429. They were repeated, and their times include that."
+        if self._count_resumptions() > self._earlier_resumptions:
+            yield "the server ended a watch. It resumed and missed no event, and the times include that delay."
         if self._unchanged:
             yield f"{self._unchanged:,} of {self._step.count:,} patches changed nothing."
         if self._was_queued and self._step.is_paced:

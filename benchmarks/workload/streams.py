@@ -37,7 +37,10 @@ decode_object = Decoder(Object, strict=False).decode
 
 
 class Watch(Connection):
-    """Records when each event arrives. It never resumes, because the times of the events in between would be wrong.
+    """Records when each event arrives.
+
+    kube-apiserver ends watches during a burst, until its buffers have grown. Such a watch resumes and misses no
+    event. One that expires, breaks, or ends without progress raises BenchmarkError.
 
     ``on_event`` gets the event as ``Event[form]``, its line, and its time.
     """
@@ -61,20 +64,24 @@ class Watch(Connection):
         self._on_event = on_event
         self._is_open = False
         self._rest = b""
+        self.resumptions = 0
+        self._endpoint = endpoint
+        self._query = query
         try:
-            self.send(
-                endpoint.request(
-                    "GET", f"{query}watch=1&resourceVersion={version}&timeoutSeconds={WATCH_SECONDS}"
-                )
-            )
+            self._request_events()
             while not self._is_open:
                 self.receive()
                 self.check()
         finally:
             generator.add(self, self._read_events)
 
+    def _request_events(self) -> None:
+        self._requested_version = self.version
+        path = f"{self._query}watch=1&resourceVersion={self.version}&timeoutSeconds={WATCH_SECONDS}"
+        self.send(self._endpoint.request("GET", path))
+
     def on_headers_complete(self) -> None:
-        self._is_open = self._parser.get_status_code() == 200
+        self._is_open |= self._parser.get_status_code() == 200
 
     def _read_events(self) -> None:
         self.receive()
@@ -98,7 +105,10 @@ class Watch(Connection):
             if self._on_event:
                 self._on_event(event, line, now)
         if self.status:
-            raise self.broken("the server ended it")
+            if self._rest or self.version == self._requested_version:
+                raise self.broken("the server ended it")
+            self.resumptions += 1
+            self._request_events()
 
     def broken(self, why: object) -> BenchmarkError:
         if not getattr(self, "_is_open", False):

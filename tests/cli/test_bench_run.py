@@ -260,6 +260,10 @@ def test_watchers_and_readers_are_measured_and_a_lost_watch_is_an_error(server):
         assert len(times["watch lag"]) == 4 * (3 + 1)
         assert len(times["get latency"]) == len(times["list latency"]) > 0
         assert run.measure(patch).notes == ["4 of 4 patches changed nothing."]
+        server.faults.break_watches(agent="kube-bench", times=1)
+        resumed = run.measure(create)
+        assert len(resumed.times["pod ready"]) == 4
+        assert "the server ended a watch" in resumed.notes[0]
         server.faults.expire_watches(agent="kube-bench", times=1)
         with pytest.raises(BenchmarkError, match="a watch of pods was lost"):
             run.measure(delete)
