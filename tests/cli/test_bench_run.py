@@ -14,10 +14,11 @@ import pytest
 
 from benchmarks import command, compare, harness
 from benchmarks.apiserver.kubeconfig import endpoint_of
+from benchmarks.apiserver.load import Generator
 from benchmarks.apiserver.target import new_target, temporary_namespace
 from benchmarks.harness import BenchmarkError
 from benchmarks.results import Result, Row
-from benchmarks.workload import runner
+from benchmarks.workload import runner, streams
 from benchmarks.workload.monitor import OverloadDetector
 from benchmarks.workload.plan import FILES, SHIPPED, Plan
 from benchmarks.workload.readiness import build_predicate
@@ -248,6 +249,32 @@ def test_pods_are_counted_although_their_watch_is_behind_that_of_their_deploymen
 
 
 @pytest.mark.long
+def test_a_watch_that_the_server_ends_resumes_and_misses_no_event(server, monkeypatch):
+    def create():
+        config = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"generateName": "a-", "labels": {"a": "b"}},
+        }
+        return int(server.client.create(config).metadata.resource_version)
+
+    endpoint = endpoint_of(server.kubeconfig, None, ask=False)
+    start = create()
+    versions = [create()]
+    with Generator() as generator:
+        with monkeypatch.context() as patch:
+            patch.setattr(streams, "WATCH_SECONDS", 1)
+            watch = streams.Watch(generator, endpoint, "/api/v1/configmaps?labelSelector=a&", start)
+        watch.dispatch()
+        while not watch.resumptions:
+            generator.wait()
+        versions.append(create())
+        while watch.version < versions[-1]:
+            generator.wait()
+    assert list(watch.versions) == versions
+
+
+@pytest.mark.long
 def test_watchers_and_readers_are_measured_and_a_lost_watch_is_an_error(server):
     patch = "{patch: web, watchers: 3, readers: {get: 5/s, list: 5/s}, with: {metadata: {labels: {a: b}}}}"
     plan = Plan(written(f"{ONE_WORKLOAD}steps: [{{create: web}}, {patch}, {{delete: web}}]"))
@@ -260,10 +287,6 @@ def test_watchers_and_readers_are_measured_and_a_lost_watch_is_an_error(server):
         assert len(times["watch lag"]) == 4 * (3 + 1)
         assert len(times["get latency"]) == len(times["list latency"]) > 0
         assert run.measure(patch).notes == ["4 of 4 patches changed nothing."]
-        server.faults.break_watches(agent="kube-bench", times=1)
-        resumed = run.measure(create)
-        assert len(resumed.times["pod ready"]) == 4
-        assert "the server ended a watch" in resumed.notes[0]
         server.faults.expire_watches(agent="kube-bench", times=1)
         with pytest.raises(BenchmarkError, match="a watch of pods was lost"):
             run.measure(delete)
