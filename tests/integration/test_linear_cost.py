@@ -1,9 +1,12 @@
 """No function's calls per object grow with the number of different objects. `cluster/scaling` has the times."""
 
 import cProfile
+import gc
 from collections import Counter
 
 import pytest
+
+pytest.importorskip("uvloop")  # the benchmark needs it, and Windows has none
 
 from benchmarks.cluster.scaling import Workload
 from kube import Cluster
@@ -19,6 +22,14 @@ from kube.simulation.loop import run
 
 FEW = 16
 MANY = 80
+
+
+@pytest.fixture(autouse=True)
+def without_garbage_collection():
+    """The finalizers of earlier tests' garbage would count as calls of whichever function is running."""
+    gc.disable()
+    yield
+    gc.enable()
 
 
 async def count_calls_per_unit(kind: str, count: int) -> Counter[str]:
