@@ -63,7 +63,7 @@ class DumpGaps(Struct, frozen=True, kw_only=True, omit_defaults=True):
     unread: tuple[str, ...] = ()
     """The objects and files that could not be read, and may be pods, nodes or what decides where pods run."""
     listed_kinds: tuple[str, ...] = ()
-    """The kinds of which the dump has all objects in the cluster, even if that is none."""
+    """The kinds that were listed completely. If the dump lacks an object of such a kind, so did the cluster."""
     webhooks: tuple[AdmissionHook, ...] = ()
     """The admission webhooks, which the import has removed."""
 

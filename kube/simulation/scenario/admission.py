@@ -54,7 +54,7 @@ def lacks_parameters(origin: SourceCluster | None, obj: Any) -> bool:
 
 class SkippedAdmission:
     def __init__(self, origin: SourceCluster, objects: Sequence[Any], hooks: Sequence[AdmissionHook]) -> None:
-        """``objects`` are all of the scenario's, and ``hooks`` are those that the run has left out."""
+        """``objects`` holds every object in the scenario. ``hooks`` are the webhooks and policies that don't run."""
         self._origin = origin
         self._hooks = (*origin.snapshot.contents.gaps.webhooks, *hooks)
         self._namespaces = {obj.metadata.name: obj for obj in reversed(objects) if isinstance(obj, Namespace)}

@@ -87,7 +87,9 @@ class Coverage:
         name_workload: Callable[[Pod], str],
         skipped_hooks: Sequence[AdmissionHook],
     ) -> None:
-        """``objects`` are all of the scenario's. ``schedulers`` names those that run, or is None if they are unknown."""
+        """``objects`` holds every object in the scenario. ``schedulers`` holds the names of the running
+        schedulers, or is None if the names are unknown.
+        """
         self.node_omissions: list[tuple[str, Omission]] = []
         self.admission = SkippedAdmission(origin, objects, skipped_hooks) if origin else None
         self._origin = origin
