@@ -17,17 +17,18 @@ from benchmarks.results import Row, percentile, with_unit
 
 DESCRIPTION = (
     "The nodes are Ready before timing starts. Pods are created over HTTPS, with 3,000 per namespace. The first run "
-    "creates them as fast as the cluster accepts them. If it misses one of Kubernetes' objectives, each further run "
-    "offers a fixed rate, a fifth below the last, and counts latencies from when a request was due. The table shows the "
-    "first run that meets them all. Another client reads a pod 20 times per second. A pod has started when a watch shows "
+    "creates them as fast as the cluster accepts them. The objectives are a p99 of 5 s for pod startup, which includes the "
+    "create, and of 1 s for another client, which reads a pod and /readyz 10 times per second each. If a run misses one, or "
+    "a node becomes NotReady, the next offers a fixed rate, a fifth below the last, and counts latencies from when a "
+    "request was due. The table shows the first run that meets them. A pod has started when a watch shows "
     "it Running. The cost per pod includes that of the idle nodes. Checked: every response, and that every pod runs."
 )
 PODS_IN_NAMESPACE = 3000
 """Kubernetes' limit."""
 CONNECTIONS = 64
-GETS_PER_SECOND = 20
-OBJECTIVES = {"p99 of creates": 1, "p99 of GETs": 1, "p99 of pod start": 5, "NotReady at some time": 0}
-"""The highest value of each row that meets Kubernetes' objectives."""
+READS_PER_SECOND = 10
+OBJECTIVES = {"p99 of GETs": 1, "p99 of /readyz": 1, "p99 of pod start": 5, "NotReady at some time": 0}
+"""The highest acceptable value of each row. Backpressure delays creates, and that delay counts toward pod startup."""
 MAX_RUNS = 5
 RATE_STEP = 0.8
 PERIOD = 5.0
@@ -71,13 +72,14 @@ class Load:
         for target in self._targets:
             target.create_namespace()
         self._loop = OpenLoop(generator, first.endpoint, CONNECTIONS)
-        self._reader = OpenLoop(generator, first.endpoint, GETS_PER_SECOND)
+        self._reader = OpenLoop(generator, first.endpoint, 2 * READS_PER_SECOND)
         self._reads = 0
         self.running: dict[int, float] = {}
         self.ended_watches = 0
         self._watch(first.endpoint)
         self.creates: list[float] = []
         self.gets: list[float] = []
+        self.health_checks: list[float] = []
         self._due: list[float] = []
         """When each pod that has been sent was due."""
 
@@ -110,8 +112,8 @@ class Load:
         while (now := time.perf_counter()) < end and not self.is_done:
             while (create_at := self._get_next_create_time(now)) <= now:
                 self._create_pod(create_at)
-            while (read_at := self._generator.began + self._reads / GETS_PER_SECOND) <= now:
-                self._read_pod(read_at)
+            while (read_at := self._generator.began + self._reads / READS_PER_SECOND) <= now:
+                self._read(read_at)
             self._generator.poll(min(create_at, read_at, end) - now)
 
     def _create_pod(self, due: float) -> None:
@@ -122,12 +124,13 @@ class Load:
             target.endpoint.request("POST", target.pods, target.pod(f"pod-{number}")), due, self.creates
         )
 
-    def _read_pod(self, due: float) -> None:
+    def _read(self, due: float) -> None:
         self._reads += 1
         if 0 < len(self.running) < self._pods:
             number = next(reversed(self.running))
             target = self._targets[number // PODS_IN_NAMESPACE]
             self._reader.send(target.endpoint.request("GET", f"{target.pods}/pod-{number}"), due, self.gets)
+            self._reader.send(target.endpoint.request("GET", "/readyz"), due, self.health_checks)
 
     def starts(self, skipped: int = 0) -> list[float]:
         """Returns the pods' startup latencies in seconds, in the order in which they started."""
@@ -204,6 +207,7 @@ def measure(
         Row("peak of memory", "MB", [peak], chart="Memory"),
         Row("p99 of creates", "s", [percentile(load.creates, 99)], chart="Latency"),
         Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], chart="Latency"),
+        Row("p99 of /readyz", "s", [percentile(load.health_checks or [0], 99)], chart="Latency"),
         Row("p99 of pod start", "s", [percentile(load.starts(), 99)], chart="Latency"),
         Row("NotReady at some time", "nodes", [changed], chart="Nodes that were NotReady"),
         Row("pods started", "1/s", [sample.rate], better="more"),
@@ -225,7 +229,9 @@ def find_highest_rate(report: Report, name: str, size: tuple[int, int], options:
             if row.median > OBJECTIVES.get(row.name, inf)
         ]
         if missed:
-            report.note(f"{title} misses the objectives: {', '.join(missed)}.")
+            verdict = f"{title} misses the objectives: {', '.join(missed)}."
+            report.note(verdict)
+            report.progress(verdict)
         if not missed or options.rate:
             break
         rate = RATE_STEP * sample.rate
