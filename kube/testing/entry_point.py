@@ -8,6 +8,8 @@ import sys
 from importlib.machinery import PathFinder
 from pathlib import Path
 
+import pytest
+
 
 def _find_other_module_named_kube() -> Path | None:
     """Returns the path of an unrelated module named ``kube``, or None. Directories without ``__init__.py``
@@ -22,6 +24,16 @@ def _find_other_module_named_kube() -> Path | None:
 
 _OTHER = _find_other_module_named_kube()
 pytest_plugins = ["kube.testing.plugin"] if _OTHER is None else []
+
+
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    """Exempts ``kube`` from assertion rewriting. This hook runs before pytest imports ``pytest_plugins``.
+
+    pytest rewrites every package that provides a plugin, which takes seconds for the modules of a cluster.
+    It has no public way to exempt a package. If its attribute changes, only that time is lost.
+    """
+    if _OTHER is None:
+        getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).discard("kube")
 
 
 def pytest_report_header() -> list[str]:

@@ -5,12 +5,10 @@ imported only when a fixture is first used.
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Callable, Generator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import ExitStack
-from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pathlib import Path
-from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
@@ -46,22 +44,6 @@ _BLOCKED_LOOP_MESSAGE: Final = (
     "await asyncio.to_thread(...)."
 )
 
-
-class _NoAssertRewriteFinder:
-    """An import hook that stops pytest from rewriting the assertions in this package. By default, pytest
-    rewrites every package that provides a plugin.
-
-    Rewriting the assertions in the 500 modules that a cluster imports would take seconds.
-    """
-
-    @staticmethod
-    def find_spec(
-        name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
-    ) -> ModuleSpec | None:
-        return PathFinder.find_spec(name, path, target) if name.startswith("kube.") else None
-
-
-sys.meta_path.insert(0, _NoAssertRewriteFinder)
 
 if TYPE_CHECKING or find_spec("pytest_asyncio") is not None:
     from pytest_asyncio import fixture as _async_fixture

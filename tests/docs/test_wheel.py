@@ -67,7 +67,9 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
 
     (home / "kube").mkdir()  # for manifests, so it is not a module
     (home / "test_fixture.py").write_text(
-        "def test_it(request): assert request.config.pluginmanager.has_plugin('kube.testing.plugin')"
+        "from kube.base import text\n"
+        "def test_it(request): assert request.config.pluginmanager.has_plugin('kube.testing.plugin')\n"
+        "def test_kube_is_not_rewritten(): assert type(text.__loader__).__name__ == 'SourceFileLoader'\n"
     )
     run(made.env_exe, "-m", "pytest", "test_fixture.py", **outside)
     (home / "kube.py").write_text("MINE = True")
