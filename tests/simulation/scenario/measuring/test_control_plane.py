@@ -2,9 +2,15 @@
 
 import pytest
 
+from kube import from_dict
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.simulation.scenario.measuring.control_plane import QuorumTracker
+from kube.simulation.scenario.measuring.control_plane import (
+    QuorumTracker,
+    find_control_plane_nodes,
+    find_etcd_nodes,
+)
+from tests.simulation.questions import dumps
 
 
 @pytest.mark.parametrize(
@@ -22,3 +28,41 @@ def test_the_control_plane_is_lost_with_this_many_nodes(roles: list[str], fatal:
     for count, node in enumerate(nodes, 1):
         tracker.record_power(count, node.metadata.name, is_off=True)
     assert (tracker.lost_at, tracker.has_quorum) == (fatal, "etcd" in roles)
+
+
+def static_pod(component: str, on: str):
+    metadata = {"labels": {"component": component}, "annotations": {"kubernetes.io/config.mirror": "x"}}
+    return from_dict(dumps.pod(component, on, {"containers": []}, metadata))
+
+
+def test_the_control_plane_is_found_by_roles_and_by_static_pods() -> None:
+    etcd = {"node-role.kubernetes.io/etcd": ""}
+    nodes = [
+        from_dict(dumps.node(name, "a", labels))
+        for name, labels in zip("abcde", (dumps.CONTROL_PLANE, etcd, etcd, {}, {}), strict=True)
+    ]
+    pods = [
+        static_pod("etcd", "c"),
+        static_pod("etcd", "d"),
+        static_pod("kube-proxy", "e"),
+        static_pod("kube-apiserver", "b"),
+    ]
+    assert find_etcd_nodes(nodes, pods) == set("bcd")
+    assert find_control_plane_nodes(nodes, pods) == set("abcd")
+    tracker = QuorumTracker()
+    tracker.begin(nodes, pods)
+    tracker.record_power(1, "b", is_off=True)
+    assert (tracker.lost, tracker.has_quorum) == (("b",), True)
+
+
+@pytest.mark.parametrize(("labels", "lost"), [(dumps.CONTROL_PLANE, ()), ({}, ("a", "b"))])
+def test_a_new_node_of_the_control_plane_replaces_a_member(labels, lost) -> None:
+    nodes = [from_dict(dumps.node(name, "a", dumps.CONTROL_PLANE)) for name in "abc"]
+    tracker = QuorumTracker()
+    tracker.begin(nodes, [])
+    tracker.record_power(1, "worker", is_off=True)
+    tracker.record_power(1, "a", is_off=True)
+    tracker.on_node_change(2, nodes[0], None)
+    tracker.on_node_change(3, None, from_dict(dumps.node("new", "a", labels)))
+    tracker.on_node_change(4, nodes[1], None)
+    assert tracker.lost == lost
