@@ -45,6 +45,32 @@ async def test_readers_hear_of_the_first_object_and_of_the_end_of_the_last_one(c
     assert heard == [True, False, True]
 
 
+async def test_an_entry_is_found_by_its_namespace_and_name(cacher, fill):
+    await cacher.start()
+    (made,) = await fill("shop/a")
+    assert [cacher.peek_by_namespaced_name(path) for path in ("shop/a", "a")] == [made, None]
+
+
+@pytest.mark.parametrize(("match", "found"), [(b"Exact", ["a"]), (b"NotOlderThan", ["a", "b"])])
+async def test_only_an_exact_list_bypasses_the_cache(match, found, cacher, fill):
+    await cacher.start()
+    first, _ = await fill("a", "b")
+    listed = await cacher.get_list(ListOptions(resource_version=str(first.revision), match=match.decode()))
+    assert (names(listed), cacher.counts.returned) == (found, 0 if match == b"Exact" else 2)
+
+
+async def test_a_get_at_a_version_reads_the_store_while_a_corrupt_value_stops_the_cache(
+    cacher, fill, store, key
+):
+    (made,) = await fill("a")
+    await store.put(key("corrupt"), b"?")
+    now = await store.current_revision()
+    for version in (now - 1, now):
+        assert (await cacher.get(made.key, str(version))).revision == made.revision
+    with pytest.raises(ApiError, match="Too large resource version"):
+        await cacher.get(made.key, str(now + 1))
+
+
 def shorten_slice(monkeypatch):
     """Only one item fits into an iteration of the loop."""
     monkeypatch.setattr("kube.base.concurrency.cost.SLICE", 1)

@@ -208,3 +208,12 @@ async def test_versions_of_a_kind_that_are_applied_together_share_one_crd():
     async with kube.Cluster(nodes=0, manifests=[Site, SiteV2]) as cluster:
         await cluster.client.create(site("a"))
         assert (await cluster.client.get(SiteV2, "a")).api_version == "example.com/v2"
+
+
+class Group(Model):
+    members: tuple[str, ...] = ()
+
+
+def test_the_items_of_a_default_get_the_empty_lists_that_a_rule_reads():
+    groups = Annotated[tuple[Group, ...], Meta(max_length=9), cel_rule("self.all(g, size(g.members) < 9)")]
+    assert schema_of(groups, (Group(),))["default"] == [{"members": []}]
