@@ -2,16 +2,18 @@
 
 import pytest
 
-from kube import Cluster, build_crd
+from kube import build_crd
+from kube.api.resources import build_builtin_resource_table
 from kube.sdk.status.changes import build_status_patch, is_status_ignored
+from kube.simulation.scenario.inputs.origin import register_crd_resources
 from tests.sdk.sites import Site, site
 
 
-async def test_only_a_null_in_a_custom_status_needs_a_json_patch():
-    async with Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
-        await cluster.client.apply(build_crd(Site))
-        custom = cluster.client.resources.by_api_version(site().api_version, "Site")
-        built_in = cluster.client.resources.by_api_version("v1", "Pod")
+def test_only_a_null_in_a_custom_status_needs_a_json_patch():
+    table = build_builtin_resource_table()
+    register_crd_resources(table, [build_crd(Site)])
+    custom = table.by_api_version(site().api_version, "Site")
+    built_in = table.by_api_version("v1", "Pod")
     assert build_status_patch(custom, "7", {"a": 1}, {"b": 2}) == {
         "metadata": {"resourceVersion": "7"},
         "status": {"a": None, "b": 2},
