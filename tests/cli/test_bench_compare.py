@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from benchmarks import compare, turns
-from benchmarks.results import PERCENTILES, SERVER_CHART, Result, Row, Timeline
+from benchmarks.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, Timeline
 from benchmarks.significance import Estimate, estimate_paired, estimate_unpaired
 from kube.cli.errors import CommandError
 
@@ -54,12 +54,13 @@ def test_p_values_are_those_of_the_t_distribution():
     assert [Estimate(change, 0, 4).p_above(2) for change in (1, 2, 3)] == [1, 1, 0]
 
 
+def reread(result):
+    return msgspec.json.decode(msgspec.json.encode(result), type=Result)
+
+
 def run(*samples, unit="s", rows=1, **fields):
-    """Returns a result as it is read from its file."""
     measured = [Row(f"row {number}", unit, list(samples)) for number in range(rows)]
-    return msgspec.json.decode(
-        msgspec.json.encode({"benchmark": "b", "rows": measured, **fields}), type=Result
-    )
+    return reread({"benchmark": "b", "rows": measured, **fields})
 
 
 def scattered(factor, error):
@@ -140,8 +141,9 @@ def test_what_the_sides_do_not_share_is_not_checked(order):
         Row("b", "s", [1], chart="Watches"),
         Row("c", "s", [1], chart=SERVER_CHART),
         Row("d", "s", [1], is_detail=True),
+        Row("e", "s", [1], chart=GENERATOR_CHART),
     ]
-    sides = [first, second][::order]
+    sides = [first, reread(second)][::order]
     assert compare.find_regressions(*sides) == (
         [],
         ["a (only one result has it)", "b (only one result has it)", "all rows (the options differ in pods)"],

@@ -94,6 +94,12 @@ async def test_a_field_of_a_newer_server_hides_no_other_error(older):
         await older.create(manifest("v1", "ConfigMap", "a", immutable=True))
 
 
+async def test_an_unknown_kind_is_reported_once(older):
+    with pytest.raises(kube.ApiError, match="Unheard") as caught:
+        await older.apply(manifest("example.com/v1", "Unheard", "a"))
+    assert getattr(caught.value, "__notes__", []) == []
+
+
 async def test_a_field_that_the_server_lacks_too_is_named_before_anything_is_written(cluster, older):
     with pytest.raises(kube.ApiError, match=r'line 8: .*unknown field "immutible"'):
         await older.apply(f"{TEXT}---\n{TEXT.replace('a}', 'b}')}immutible: true\n")

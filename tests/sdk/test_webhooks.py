@@ -151,12 +151,26 @@ async def test_a_rule_from_a_snapshot_fails_closed_until_its_operator_runs():
         ({"convert": [to_v2]}, "lacks a function from SiteV2 to Site"),
         ({"convert": [refuse]}, "has to name two classes"),
         ({"validate": refuse, "operations": "CREATE"}, "operations is a list"),
-        ({"validate": refuse, "timeout": "1m"}, "at most 30s"),
+        ({"validate": refuse, "timeout": 31}, "at most 30s"),
+        ({"validate": refuse, "failure_policy": "fail"}, "failure_policy is"),
+        ({"validate": refuse, "label_selector": "size>3"}, "can't compare numbers"),
+        ({"default": refuse, "operations": ["DELETE"]}, "never called for a DELETE"),
+        ({"convert": to_v2}, "needs a class and a list"),
+        ({"convert": [to_v2, to_v2]}, "two functions for the same pair"),
     ],
 )
 def test_a_wrong_argument_is_refused_at_once(options, message):
     with pytest.raises((TypeError, ValueError), match=message):
         Webhook(Site, **options)
+
+
+async def test_a_namespace_selector_limits_a_webhook(cluster):
+    async with serving(
+        cluster.client, validate=refuse, namespace_selector="kubernetes.io/metadata.name=default", timeout=30
+    ):
+        await cluster.client.create(config_map(), namespace="kube-public")
+        with pytest.raises(ForbiddenError):
+            await cluster.client.create(config_map())
 
 
 async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_path, caplog):

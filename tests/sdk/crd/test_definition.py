@@ -15,6 +15,7 @@ import kube
 from kube import CustomResource, Model, PrinterColumn, ScaleSubresource, build_crd, cel_rule, list_type
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import PodTemplateSpec
+from kube.sdk.crd.definition import group_versions
 from tests.sdk.crd.random_classes import build_class
 from tests.sdk.sites import Route, Site, SiteSpec, SiteStatus, site
 
@@ -217,3 +218,12 @@ class Group(Model):
 def test_the_items_of_a_default_get_the_empty_lists_that_a_rule_reads():
     groups = Annotated[tuple[Group, ...], Meta(max_length=9), cel_rule("self.all(g, size(g.members) < 9)")]
     assert schema_of(groups, (Group(),))["default"] == [{"members": []}]
+
+
+def test_a_kind_of_another_group_is_not_a_version():
+    class Foreign(Site, kind="Site", group="example.org"):
+        pass
+
+    assert group_versions([Site, Foreign]) == [[Site], [Foreign]]
+    with pytest.raises(TypeError, match="differ in their group"):
+        build_crd(Site, Foreign)

@@ -278,3 +278,10 @@ def test_no_more_replicas_are_simulated_than_the_nodes_have_slots(tmp_path):
     assert applied == [(0, None), (1, 111)]
     assert answer.summary.endswith("do not fit together: deployment/many got too few replicas.")
     assert answer.reasons[0].startswith("deployment/many: 0/1 nodes are available")
+
+
+@pytest.mark.long
+def test_a_refused_prerequisite_leaves_the_file_unchecked(tmp_path):
+    homeless = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "absent"}}
+    answer, _ = fit(tmp_path, homeless, workload("new"))
+    assert open_reasons(answer.ledger) == {str(tmp_path / "new.json"): "admission"}

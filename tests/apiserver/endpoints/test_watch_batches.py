@@ -1,0 +1,121 @@
+"""How the events of watch streams are encoded, batched, shared and paced."""
+
+import asyncio
+import json
+
+import pytest
+
+from kube.api import protobuf
+from kube.api.types.core_v1 import ConfigMap
+from kube.apimachinery.errors import expired
+from kube.apiserver.endpoints import watch
+from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
+from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
+from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
+from kube.base.metrics import Counter
+from tests.apiserver.endpoints.test_watch import CONFIG_MAP_ROW, Writer, event, until
+
+
+def encoder(form=PLAIN_JSON, **options):
+    return WatchFrameEncoder(form, CONFIG_MAP_ROW, "", lambda: 0.0, **{"chunked": True} | options)
+
+
+def events_of(size, count):
+    return [
+        StoredEvent("ADDED", StoredObjectVersion(b"a", 5, ConfigMap(data={"a": "x" * size})))
+        for _ in range(count)
+    ]
+
+
+def test_each_format_has_its_own_encoding_of_a_shared_event():
+    shared = event("a")
+
+    def encode(form=PLAIN_JSON, **options):
+        return b"".join(encoder(form, chunked=False, **options).encode_batch([shared]).messages)
+
+    assert json.loads(encode())["object"]["kind"] == "ConfigMap"
+    assert encode(transcode=bytes.upper) == encode().upper()
+    for kind in ("PartialObjectMetadata", "Table"):
+        assert json.loads(encode(ResponseRepresentation(transform=kind)))["object"]["kind"] == kind
+    binary = ResponseRepresentation(media="protobuf")
+    assert encode(binary) == protobuf.encode_watch_event(
+        "ADDED", protobuf.json_to_protobuf(shared.entry.encoded)
+    )
+    assert b"k8s\0" in b"".join(encoder(binary).encode_end(expired("gone")))
+
+
+@pytest.mark.parametrize(("compression", "count"), [("", 3), ("stream", 19), ("members", 19)])
+def test_a_batch_has_16_kib_or_96_kib_before_compression(compression, count):
+    assert len(encoder(compression=compression).encode_batch(events_of(5000, 30)).events) == count
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_shared"),
+    [
+        ("01", "01", True),
+        ("0123", "0124", True),
+        ("01", "012", False),
+        ("012", "01", False),
+        ("01", "02", False),
+        ("0123", "013", False),
+    ],
+)
+def test_streams_share_a_batch_only_if_it_is_what_each_would_send(first, second, is_shared):
+    events = events_of(5000, 5)
+    flusher = WatchFlusher()
+    earlier = flusher.get_or_encode_batch(encoder(), [events[int(each)] for each in first])
+    flusher.get_or_encode_batch(encoder(), events[1:])
+    pending = [events[int(each)] for each in second]
+    batch = flusher.get_or_encode_batch(encoder(), pending)
+    assert (batch.events, batch is earlier) == (pending[:3], is_shared)
+
+
+@pytest.mark.parametrize(("size", "count", "writes"), [(10_000, 40, 26), (400_000, 1, 16)])
+async def test_one_flush_writes_about_256_kib(size, count, writes):
+    sent = Counter()
+    writer = Writer()
+    stream = WatchStream(encoder(), WatchFlusher(), sent)
+    stream.on_opened(writer, writer.finish)
+    stream.deliver(events_of(size, count))
+    stream.flush()
+    assert len(writer.frames) == writes
+    stream.closed(None)
+    await until(lambda: writer.finished)
+    assert len(writer.events) == sent.value == count
+
+
+class CostlyStreams:
+    """Streams whose flush advances the flusher's clock by ``seconds``."""
+
+    def __init__(self, monkeypatch, count, seconds, pending_count=0):
+        self.pending_count = pending_count
+        self.flushed = 0
+        self.flusher = WatchFlusher()
+        monkeypatch.setattr(watch, "perf_counter", lambda: 100 + self.flushed * seconds)
+        for _ in range(count):
+            self.flusher.schedule(self)
+
+    def flush(self):
+        self.flushed += 1
+
+
+@pytest.mark.parametrize(("pending", "flushed"), [(0, 4), (50, 7)])
+async def test_a_backlog_extends_the_time_slice_of_one_millisecond(pending, flushed, monkeypatch):
+    streams = CostlyStreams(monkeypatch, 10, 0.0003, pending)
+    await asyncio.sleep(0)
+    assert streams.flushed == flushed
+    await until(lambda: streams.flushed == 10)
+
+
+@pytest.mark.parametrize(
+    ("count", "seconds", "pause"), [(16, 0.0003, 0), (17, 0.0003, 0.0051), (17, 0.01, 0.02)]
+)
+async def test_after_a_round_of_many_streams_others_get_as_much_time(count, seconds, pause, monkeypatch):
+    streams = CostlyStreams(monkeypatch, count, seconds)
+    await asyncio.sleep(0)
+    streams.flusher.schedule(streams)
+    pauses = []
+    with monkeypatch.context() as patch:
+        patch.setattr(asyncio.get_running_loop(), "call_later", lambda delay, _: pauses.append(delay))
+        await until(lambda: pauses)
+    assert pauses == [pytest.approx(pause)]
