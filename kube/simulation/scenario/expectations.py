@@ -101,12 +101,7 @@ class _ScenarioJudge:
             if name in ("", each.name, each.workload) and any(each.desired_over_time)
         ]
         if name:  # deleting the workload, or scaling it to zero, does not meet an expectation that names it
-            concerned = [
-                replace(each, downtime=each.downtime + each.stopped, lowest=0.0, desired=max(1, each.desired))
-                if each.stopped
-                else each
-                for each in concerned
-            ]
+            concerned = list(map(_count_stops_as_outage, concerned))
         for limit in _iter_limits(expectation):
             what = f"{expectation.workload or 'every workload'}: {limit.name}"
             if concerned:
@@ -304,6 +299,18 @@ class _ScenarioJudge:
         causes = [each for each in failed if each.node or each.obstacle] or failed
         detail = f"not completed: {format_name_list([each.what for each in causes])}"
         return (excuses[causes[0]] if all(map(excuses.get, causes)) else None) or "fails", detail
+
+
+def _count_stops_as_outage(each: Availability) -> Availability:
+    if not each.stopped:
+        return each
+    return replace(
+        each,
+        downtime=each.downtime + each.stopped,
+        recovery=max(each.recovery, each.stopped),
+        lowest=0.0,
+        desired=max(1, each.desired),
+    )
 
 
 def _iter_limits(expectation: ScenarioExpectation) -> Iterator[_Limit]:

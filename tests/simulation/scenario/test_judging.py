@@ -54,7 +54,8 @@ def check(run, workload="", **limits):
         ),
         (replicas(gap(0), stopped=7), {"max_downtime": 36}, "fails: was without service for 37s"),
         (replicas(stopped=7), {"min_ready": "1%"}, "fails: fell to 0 %"),
-        (replicas(desired=1, stopped=7), {"max_recovery": 9}, "holds: took 0s"),
+        (replicas(desired=1, stopped=7), {"max_recovery": 9}, "holds: took 7s"),
+        (replicas(gap(1), stopped=40), {"max_recovery": 39}, "fails: took 40s"),
         (
             replicas(desired=0, desired_over_time=(4,), stopped=7),
             {"max_recovery": 9},
