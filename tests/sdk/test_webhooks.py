@@ -164,9 +164,15 @@ def test_a_wrong_argument_is_refused_at_once(options, message):
         Webhook(Site, **options)
 
 
-async def test_a_namespace_selector_limits_a_webhook(cluster):
-    async with serving(
-        cluster.client, validate=refuse, namespace_selector="kubernetes.io/metadata.name=default", timeout=30
+async def test_a_namespace_selector_limits_a_webhook():
+    async with (
+        Cluster(nodes=0) as cluster,
+        serving(
+            cluster.client,
+            validate=refuse,
+            namespace_selector="kubernetes.io/metadata.name=default",
+            timeout=30,
+        ),
     ):
         await cluster.client.create(config_map(), namespace="kube-public")
         with pytest.raises(ForbiddenError):
