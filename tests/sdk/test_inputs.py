@@ -109,3 +109,34 @@ async def test_a_field_that_the_server_lacks_too_is_named_before_anything_is_wri
 async def test_a_kind_of_a_newer_server_is_discovered(cluster, older):
     await older.apply(manifest("coordination.k8s.io/v1", "Lease", "a", spec={"holderIdentity": "me"}))
     assert (await cluster.client.get("lease/a")).spec.holder_identity == "me"
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        (bytearray(b"a: ["), "error parsing the manifest"),
+        ("[1]", "this is not a Kubernetes object"),
+        (f"{TEXT}kind: ConfigMap\n", '"kind"'),
+        (
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"generateName": "a"}},
+            "only create can generate",
+        ),
+    ],
+)
+async def test_a_manifest_that_cannot_be_applied_says_why(cluster, source, message):
+    with pytest.raises(kube.ApiError, match=message):
+        await cluster.client.apply(source)
+
+
+async def test_a_pattern_applies_the_files_that_it_matches_and_an_empty_directory_is_refused(
+    cluster, tmp_path
+):
+    (tmp_path / "a.txt").write_text(TEXT)
+    with pytest.raises(kube.ApiError, match="has no file that ends in"):
+        await cluster.client.apply(tmp_path)
+    assert repr(await cluster.client.apply(tmp_path / "*.txt")) == "(<ConfigMap default/a>,)"
+
+
+async def test_an_unknown_field_beside_a_wrong_type_is_an_api_error(older):
+    with pytest.raises(kube.ApiError):
+        await older.apply(manifest("v1", "Secret", "a", date={}, type=5))

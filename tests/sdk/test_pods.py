@@ -1,6 +1,10 @@
 """The streams of pods. ``test_front_door.py`` uses them with a cluster."""
 
+import pytest
+
+from kube import ApiError, Cluster
 from kube.sdk.pods.streams import iter_lines
+from tests.sdk.contract.world import manifest
 
 
 async def test_lines_and_characters_may_be_split_between_pieces():
@@ -9,3 +13,32 @@ async def test_lines_and_characters_may_be_split_between_pieces():
             yield bytes((byte,))
 
     assert [line async for line in iter_lines(pieces())] == ["één", "", "twee"]
+
+
+@pytest.mark.parametrize(
+    ("target", "port", "message"),
+    [
+        ("pod/a", 0, "between 1 and 65535"),
+        ("pod/a", "65536", "between 1 and 65535"),
+        ("service/a", 65535, "has no port 65535"),
+        ("service/a", 1, "has no port 1"),
+        ("service/b", 80, "has no pods yet"),
+        ("service/kubernetes", 443, "has no pod selector"),
+        ("pod/b", 80, "wait until it is running"),
+    ],
+)
+async def test_a_port_that_cannot_be_forwarded_says_why(target, port, message):
+    spec = {"containers": [{"name": "a", "image": "a"}]}
+    manifests = [
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a", "labels": {"app": "a"}}, "spec": spec},
+        manifest("v1", "Pod", "b", spec={**spec, "schedulerName": "absent"}),
+        *(
+            manifest("v1", "Service", app, spec={"selector": {"app": app}, "ports": [{"port": 80}]})
+            for app in "ab"
+        ),
+    ]
+    async with Cluster(manifests=manifests) as cluster:
+        await cluster.client.wait_for("pod/a")
+        with pytest.raises(ApiError, match=message):
+            async with cluster.client.port_forward(target, port):
+                pass

@@ -84,6 +84,32 @@ async def test_one_flush_writes_about_256_kib(size, count, writes):
     assert len(writer.events) == sent.value == count
 
 
+async def test_a_stream_has_one_turn_in_a_round():
+    writer = Writer()
+    flusher = WatchFlusher()
+    turns = []
+    flusher.schedule = turns.append
+    stream = WatchStream(encoder(), flusher, Counter())
+    stream.on_opened(writer, writer.finish)
+    stream.deliver([event("a")])
+    stream.on_resumed()
+    assert turns == [stream]
+
+
+async def test_each_backlog_may_reach_the_limit_before_the_watch_is_paused(monkeypatch):
+    monkeypatch.setattr(watch, "MAX_BACKLOG_BYTES", 3 * event("a").estimate_memory_bytes())
+    writer = Writer()
+    stream = WatchStream(encoder(), WatchFlusher(), Counter())
+    stream.on_opened(writer, writer.finish)
+    for _ in range(2):
+        writer.congested = True
+        assert [stream.deliver([event("a")]) and stream.flow.is_paused for _ in range(4)] == [False] * 3 + [
+            True
+        ]
+        writer.congested = False
+        stream.flush()
+
+
 class CostlyStreams:
     """Streams whose flush advances the flusher's clock by ``seconds``."""
 

@@ -407,13 +407,19 @@ class TestFieldIndex:
         await pods.create(b"/registry/pods/default/p", pod)
         assert not any(each.ends or each.batches for each in sinks)
 
-    async def test_an_index_within_a_namespace(self, pods, sink):
-        selection = Selection(namespace="a", index=("spec.nodeName", "n"))
+    @pytest.mark.parametrize(
+        ("residual", "seen"), [(None, ["p", "q"]), (lambda pod: pod.metadata.name == "q", ["q"])]
+    )
+    async def test_an_index_within_a_namespace(self, pods, sink, residual, seen):
+        selection = Selection(namespace="shop", index=("spec.nodeName", "n"), residual=residual)
         await pods.watch(WatchOptions(selection=selection), sink)
-        for namespace in ("a", "b"):
-            pod = Pod(metadata=ObjectMeta(name="p", namespace=namespace), spec=PodSpec(node_name="n"))
-            await pods.create(f"/registry/pods/{namespace}/p".encode(), pod)
-        assert [event.entry.object.metadata.namespace for event in sink.events] == ["a"]
+        for path in ("api/q", "shop/p", "shop/q", "web/q"):
+            namespace, name = path.split("/")
+            pod = Pod(metadata=ObjectMeta(name=name, namespace=namespace), spec=PodSpec(node_name="n"))
+            await pods.create(f"/registry/pods/{path}".encode(), pod)
+        assert [event.entry.key.decode() for event in sink.events] == [
+            f"/registry/pods/shop/{name}" for name in seen
+        ]
 
 
 class TestTrouble:

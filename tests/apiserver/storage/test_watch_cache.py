@@ -139,6 +139,21 @@ class TestHistory:
         assert cache.floor == 1
         assert len(cache.history) == MIN_HISTORY
 
+    def test_a_steady_stream_keeps_the_events_of_the_last_75_seconds(self):
+        cache = make_cache()
+        for revision in range(1, 301):
+            cache.put(entry("a", "p", revision), 1000 + revision / 2)
+            assert cache.floor == max(0, revision - 151)
+
+    def test_old_events_stay_while_they_fit_into_256_kib(self):
+        cache = make_cache()
+        for revision in range(1, 11):
+            made = entry("a", "p", revision)
+            cache.put(
+                StoredObjectVersion(made.key, revision, made.object, bytes(64 * 1024)), 100.0 * revision
+            )
+        assert cache.floor == 6
+
     def test_the_history_is_bounded(self):
         cache = make_cache()
         for revision in range(1, MAX_HISTORY + 11):

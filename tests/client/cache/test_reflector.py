@@ -158,3 +158,24 @@ def test_the_first_410_is_listed_at_once_and_a_series_of_them_is_not(reflector):
     list(reflector.apply_list([], "20"))
     reflector.watch(1.0)
     assert reflector.on_watch_closed(errors.expired("compacted"), 2.0).after > 0
+
+
+@pytest.mark.parametrize(("quiet", "is_reset"), [(119, False), (120, False), (121, True), (1000, True)])
+def test_the_quiet_time_counts_from_the_last_failure(reflector, quiet, is_reset):
+    reflector.on_list_failed(errors.internal_error("x"), 1000)
+    assert (reflector.on_list_failed(errors.internal_error("x"), 1000 + quiet).after < 1.6) == is_reset
+
+
+@pytest.mark.parametrize(
+    ("lasted", "then"),
+    [(0.5, ListObjectsInstruction), (1, StartWatchInstruction), (1045, StartWatchInstruction)],
+)
+def test_the_backoff_does_not_count_toward_the_length_of_a_watch(reflector, lasted, then):
+    synced(reflector)
+    reflector.on_watch_failed(errors.too_many_requests("busy", 45), 1000)
+    assert type(reflector.on_watch_closed(None, 1045 + lasted)) is then
+
+
+def test_the_timeouts_of_watches_are_spread_over_five_to_ten_minutes(reflector):
+    timeouts = [reflector.watch(0).timeout_seconds for _ in range(2000)]
+    assert (min(timeouts), max(timeouts)) == (300, 599)

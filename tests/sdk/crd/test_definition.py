@@ -227,3 +227,46 @@ def test_a_kind_of_another_group_is_not_a_version():
     assert group_versions([Site, Foreign]) == [[Site], [Foreign]]
     with pytest.raises(TypeError, match="differ in their group"):
         build_crd(Site, Foreign)
+
+
+class Tagged(msgspec.Struct, tag=True):
+    name: str
+
+
+@pytest.mark.parametrize(
+    ("annotation", "message"),
+    [
+        (Annotated[bytes, Meta(max_length=3)], "would count base64"),
+        (Annotated[dt.datetime, Meta(tz=False)], "needs a time zone"),
+        (Annotated[float, Meta(multiple_of=0.1)], "rounds multiples"),
+        (Annotated[int, Meta(le=2**53 + 3)], "bounds are floats"),
+        (int | dt.date, "only a plain str"),
+        (Tagged, "is tagged or array_like"),
+    ],
+)
+def test_a_constraint_that_the_server_would_check_differently_is_refused(annotation, message):
+    with pytest.raises(TypeError, match=message):
+        schema_of(annotation)
+
+
+def test_the_limits_of_int64_need_no_bounds_and_the_first_example_is_kept():
+    assert schema_of(Annotated[int, Meta(ge=-(2**63), le=2**63 - 1, examples=[1, 2])]) == {
+        **INT,
+        "example": 1,
+    }
+
+
+@pytest.mark.parametrize(
+    ("path", "kind"),
+    [
+        (".metadata.generation", "integer"),
+        (".metadata.name", "string"),
+        (".spec.routes[*].port", "integer"),
+        (".status.conditions[0].lastTransitionTime", "date"),
+    ],
+)
+def test_a_column_has_the_type_of_its_field(path, kind):
+    class Shown(Site, columns=[PrinterColumn("A", path)]):
+        pass
+
+    assert version_of(Shown)["additionalPrinterColumns"][0]["type"] == kind

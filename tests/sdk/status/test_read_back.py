@@ -280,3 +280,17 @@ async def test_a_naive_time_and_a_status_in_a_plain_patch_are_explained(client):
             await write(naive)
     with pytest.warns(UserWarning, match='subresource="status"'):
         await client.patch(await client.create(box()), {"status": {"note": "x"}})
+
+
+async def test_the_labels_of_a_custom_object_do_not_matter_to_an_update_of_its_status(client):
+    async def write(obj, own):
+        await own.patch(
+            obj, [{"op": "add", "path": "/status", "value": Status(number=6)}], subresource="status"
+        )
+        await own.patch(obj, [{"op": "add", "path": "/status/note", "value": "x"}], subresource="status")
+        await own.patch(obj, {"status": {"number": 7}}, subresource="status", dry_run=True)
+        await own.update_status(
+            replace(obj, metadata=replace(obj.metadata, labels={}), status=Status(number=8))
+        )
+
+    assert (await in_reconcile(client, write)).status == Status(number=8)

@@ -14,6 +14,7 @@ from kube.simulation.questions.survival import check_workloads_survive_outages
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.result import ControlPlaneLoss
 from tests.simulation.questions.dumps import COMPLETE, deployment, listed, node, simulator
+from tests.simulation.questions.test_admission import count_quota, webhook
 from tests.simulation.scenario.objects import workload
 from tests.simulation.scenario.results import (
     drain,
@@ -224,10 +225,10 @@ def test_a_node_that_stays_for_an_omission_might_be_removable(tmp_path):
     assert open_reasons(answer.ledger) == {"node/a1": "volume", "pod/web": "volume"}
 
 
-def fit(folder, *manifests):
+def fit(folder, *manifests, dumped=()):
     path = folder / "new.json"
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests}))
-    answer = compute_headroom(simulator(folder, [COMPLETE, listed("Pod"), NODES[0]]), path)
+    answer = compute_headroom(simulator(folder, [COMPLETE, listed("Pod"), NODES[0], *dumped]), path)
     return answer, yaml.safe_load((folder / "fit.yaml").read_text())
 
 
@@ -285,3 +286,18 @@ def test_a_refused_prerequisite_leaves_the_file_unchecked(tmp_path):
     homeless = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "absent"}}
     answer, _ = fit(tmp_path, homeless, workload("new"))
     assert open_reasons(answer.ledger) == {str(tmp_path / "new.json"): "admission"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("cpu", "count"), [("600m", "3"), ("2", "1")])
+def test_a_quota_allows_only_whole_replicas(cpu, count, tmp_path):
+    answer, _ = fit(tmp_path, workload("new", cpu=cpu), dumped=[count_quota("requests.cpu", 0, 2)])
+    assert answer.rows == (("deployment/new", "0", count, "quota"),)
+
+
+@pytest.mark.long
+def test_a_webhook_may_select_a_namespace_whose_labels_are_unknown(tmp_path):
+    answer, _ = fit(
+        tmp_path, workload("new"), dumped=[webhook("pods", namespaceSelector={"matchLabels": {"a": "b"}})]
+    )
+    assert open_reasons(answer.ledger) == {"deployment/new": "admission"}
