@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 import kube
 from kube.api.resources import ResourceTable, build_builtin_resource_table
+from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
@@ -140,3 +141,8 @@ async def test_a_pattern_applies_the_files_that_it_matches_and_an_empty_director
 async def test_an_unknown_field_beside_a_wrong_type_is_an_api_error(older):
     with pytest.raises(kube.ApiError):
         await older.apply(manifest("v1", "Secret", "a", date={}, type=5))
+
+
+def test_a_value_without_a_json_form_is_named_by_its_field():
+    with pytest.raises(kube.ApiError, match="labels"):
+        kube.to_dict(ConfigMap(metadata=ObjectMeta(labels={"a": object()})))

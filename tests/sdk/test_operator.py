@@ -130,6 +130,22 @@ async def test_a_finalizer_that_reports_its_progress_keeps_its_delay_and_is_remo
 
 
 @on_virtual_time
+async def test_a_failing_reconcile_that_writes_its_status_backs_off(cluster, client, caplog):
+    times = []
+
+    async def reconcile(site, own):
+        times.append(own.clock.now())
+        await own.set_condition(site, "Ready", len(times) > 12, message=str(min(len(times), 13)))
+        if len(times) <= 12:
+            raise ValueError("not yet")
+
+    await client.apply(website())
+    async with Controller("websites", reconcile).running(client):
+        await client.wait_for("website/blog", "Ready", timeout="1h")
+    assert times[12] - times[11] > 5
+
+
+@on_virtual_time
 async def test_a_deadline_that_has_passed_requeues_soon(cluster, client, caplog):
     results = [None, 0, timedelta(seconds=-1)]
 

@@ -19,6 +19,7 @@ from kube import (
 )
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.sdk.webhooks.reviews import Reviewer
 from kube.testing import serving_certificate
 from tests.sdk.sites import OPEN_CRD, Site, SiteSpec, site, stored
 from tests.sdk.test_controller import on_virtual_time
@@ -177,6 +178,14 @@ async def test_a_namespace_selector_limits_a_webhook():
         await cluster.client.create(config_map(), namespace="kube-public")
         with pytest.raises(ForbiddenError):
             await cluster.client.create(config_map())
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "status"),
+    [("/other", b"{}", 404), ("/a", b"{}", 400), ("/a", b"[]", 400), ("/a", b"{", 400)],
+)
+async def test_a_request_that_is_not_a_review_of_a_known_webhook_is_refused(path, body, status):
+    assert (await Reviewer({"/a": object()}, None)(path, body))[0] == status
 
 
 async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_path, caplog):

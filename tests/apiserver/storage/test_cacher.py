@@ -71,6 +71,20 @@ async def test_a_get_at_a_version_reads_the_store_while_a_corrupt_value_stops_th
         await cacher.get(made.key, str(now + 1))
 
 
+@pytest.mark.parametrize(("limit", "remaining"), [(1, 4), (3, 2), (5, None), (6, None)])
+async def test_a_page_from_the_cache_continues_only_if_objects_remain(limit, remaining, cacher, fill):
+    first, *_ = await fill(*"abcde")
+    page = await cacher.get_list(
+        ListOptions(resource_version=str(first.revision), match="NotOlderThan", limit=limit)
+    )
+    assert (names(page), page.remaining, bool(page.continue_)) == (
+        list("abcde"[:limit]),
+        remaining,
+        bool(remaining),
+    )
+    assert cacher.counts.returned == len(page.entries)
+
+
 def shorten_slice(monkeypatch):
     """Only one item fits into an iteration of the loop."""
     monkeypatch.setattr("kube.base.concurrency.cost.SLICE", 1)

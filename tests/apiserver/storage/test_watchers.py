@@ -117,3 +117,13 @@ async def test_a_paused_watcher_whose_position_is_compacted_ends_with_410(cacher
     await store.compact(last.revision)
     await receiver.read_to_the_end()
     assert (receiver.batches, receiver.endings) == (["a"], [410])
+
+
+async def test_a_page_of_history_has_about_a_mebibyte(cacher, key, config_map):
+    receiver = SlowReceiver()
+    watcher = await cacher.watch(WatchOptions(flow=receiver.flow), receiver)
+    for name in "abcdef":
+        await cacher.create(key(name), config_map(name, text="x" * 300_000))
+    watcher.finish()
+    await receiver.read_to_the_end()
+    assert receiver.batches == ["a", "bcde", "f"]

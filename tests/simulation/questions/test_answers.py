@@ -217,6 +217,17 @@ def test_fewer_nodes_hold_a_pod_only_if_it_is_placed_and_ready_again(
     assert answer.rows == (("4 cpu, 16Gi", "3", "1"),)
 
 
+@pytest.mark.parametrize(
+    ("on", "reasons", "outcome"), [("", (), "fails"), ("", ("volume",), "unchecked"), ("a1", (), "unchecked")]
+)
+def test_the_nodes_are_too_few_only_for_a_pod_that_never_had_one(on, reasons, outcome, tmp_path):
+    drained = drains(first=drain(), pods=[input_pod("web", *reasons, node=on)])
+    undrained = trial(result(), pods=[input_pod(node="").pod])
+    answer = find_fewest_nodes(replaying(tmp_path, {"fewest-nodes": drained, "all-nodes": undrained}))
+    assert answer.outcome == outcome
+    assert ("1 pod found no node" in answer.summary) == (outcome == "fails")
+
+
 def test_a_node_that_stays_for_an_omission_might_be_removable(tmp_path):
     drained = drains(
         replicas(), first=drain(blocker="web"), pods=[input_pod("web", "volume")], placed=Counter(web=1)
@@ -301,3 +312,10 @@ def test_a_webhook_may_select_a_namespace_whose_labels_are_unknown(tmp_path):
         tmp_path, workload("new"), dumped=[webhook("pods", namespaceSelector={"matchLabels": {"a": "b"}})]
     )
     assert open_reasons(answer.ledger) == {"deployment/new": "admission"}
+
+
+@pytest.mark.long
+def test_a_pending_pod_that_takes_room_only_in_the_copy_leaves_the_fit_unchecked(tmp_path):
+    objects = [COMPLETE, NODES[0], *deployment("web", ["a1"]), *deployment("other", [""], 0)]
+    answer = compute_headroom(simulator(tmp_path, objects), "deployment/web")
+    assert open_reasons(answer.ledger) == {"pod/other-x-0": "unlike-dump"}

@@ -10,7 +10,8 @@ from kube.simulation.scenario.measuring.availability import (
     WorkloadAvailabilityStats,
 )
 from kube.why.evidence import Finding
-from tests.simulation.questions.dumps import owned_by, pod
+from tests.simulation.questions.dumps import deployment, owned_by, pod
+from tests.simulation.questions.test_comparison import changed
 
 
 def measure(*changes, cause="", is_temporary=False):
@@ -83,4 +84,37 @@ def test_a_pod_is_listed_under_what_a_user_calls_its_workload(metadata, name):
     assert (
         AvailabilityTracker(1).name_workload(from_dict(pod("etcd-a1", "a1", {"containers": []}, metadata)))
         == name
+    )
+
+
+BARE = [pod("bare", "a1", {"containers": []})]
+WEB = deployment("web", ["a1"] * 3)
+EVICTED = [{"type": "DisruptionTarget", "status": "True"}]
+
+
+@pytest.mark.parametrize(
+    ("objects", "status", "is_deleted", "expected"),
+    [
+        (BARE, {}, True, (0, 0, 0)),
+        (BARE, {"conditions": EVICTED}, True, (0, 1, 0)),
+        (BARE, {"phase": "Failed", "conditions": []}, False, (0, 1, 1)),
+        (WEB, {"phase": "Failed", "conditions": []}, False, (2, 3, 0)),
+        (WEB, {"conditions": []}, False, (2, 3, 1)),
+        (WEB, {}, True, (2, 3, 0)),
+    ],
+)
+def test_a_lost_pod_is_still_desired_unless_the_user_deleted_a_bare_one(
+    objects, status, is_deleted, expected
+):
+    tracker = AvailabilityTracker(1)
+    for each in map(from_dict, objects):
+        (tracker.on_pod_change if each.kind == "Pod" else tracker.on_controller_change)(0, None, each)
+    tracker.record_initial_state(0)
+    losses = tracker.windows["drain"] = {}
+    last = from_dict(changed(objects, "status", **status)[-1])
+    tracker.on_pod_change(1, last, None if is_deleted else last)
+    (stats,) = tracker.workloads.values()
+    assert (stats.ready, stats.desired, len(stats.unready)) == expected
+    assert [(each.before, each.fewest) for each in losses.values()] == [(stats.initial, stats.ready)] * bool(
+        stats.desired
     )
