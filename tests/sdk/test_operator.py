@@ -100,10 +100,15 @@ async def test_cached_reads_send_no_request_unless_they_would_miss_an_own_write(
     await client.apply([website(), secret("b")])
     async with Controller("websites", reconcile, owns=["secrets"]).running(client):
         own = await clients.get()
-        for write, names in ((lambda: own.create(secret("a")), "ab"), (lambda: own.delete("secret/b"), "a")):
+        for write, names in (
+            (lambda: own.create(secret("a")), "ab"),
+            (lambda: own.delete("secret/b"), "a"),
+            (lambda: own.delete_collection("secrets"), ""),
+        ):
             with cluster.faults.delay_watches(resource="secrets"):
                 await write()
                 assert await list_names() == names
+                assert bool(await own.cached.get("secret/a", missing_ok=True)) == ("a" in names)
             await asyncio.sleep(1)
             with cluster.faults.fail(resource="secrets", status=500):
                 assert await list_names() == names
