@@ -1,12 +1,14 @@
 """A wrong argument of a controller or the client is refused with its remedy."""
 
+import tempfile
+
 import pytest
 
-from kube import ApiError, Controller, Operator, from_dict
+from kube import ApiError, Cluster, ConfigurationError, Controller, Operator, Webhook, from_dict
 from kube.api.types.core_v1 import Secret
 from tests.sdk.sites import Site
 from tests.sdk.test_controller import on_virtual_time
-from tests.sdk.test_deployed_controller import do_nothing, secret
+from tests.sdk.test_deployed_controller import BARE, do_nothing, secret
 
 SECRETS = Controller("secrets", do_nothing)
 
@@ -58,3 +60,12 @@ async def test_a_key_that_the_controller_cannot_have_is_not_enqueued(cluster, cl
             assert controller.enqueue("a")
             with pytest.raises(ValueError, match=message):
                 controller.enqueue("shop/a")
+
+
+async def test_webhooks_with_an_address_need_a_certificate_even_in_an_embedded_cluster(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    operator = Operator(webhooks=[Webhook("secrets", validate=lambda _: None)])
+    async with Cluster(**BARE) as cluster:
+        with pytest.raises(ConfigurationError, match="serving-certs"):
+            async with operator.running(cluster.client, webhook_listen=("127.0.0.1", 0)):
+                pass

@@ -300,7 +300,7 @@ def test_a_refused_prerequisite_leaves_the_file_unchecked(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("cpu", "count"), [("600m", "3"), ("2", "1")])
+@pytest.mark.parametrize(("cpu", "count"), [("600m", "3"), ("900m", "2"), ("2", "1")])
 def test_a_quota_allows_only_whole_replicas(cpu, count, tmp_path):
     answer, _ = fit(tmp_path, workload("new", cpu=cpu), dumped=[count_quota("requests.cpu", 0, 2)])
     assert answer.rows == (("deployment/new", "0", count, "quota"),)
