@@ -158,8 +158,8 @@ class TestHistory:
         cache = make_cache()
         for revision in range(1, MAX_HISTORY + 11):
             cache.put(entry("a", "p", revision), 0.0)
+            assert len(cache.history) == min(revision, MAX_HISTORY)
         assert cache.floor == 10
-        assert len(cache.history) == MAX_HISTORY
 
     def test_the_history_is_bounded_by_its_bytes_however_few_they_are(self):
         cache = make_cache()
