@@ -105,8 +105,12 @@ class Load:
         return self._generator.began + len(self._due) / self._rate
 
     @property
+    def _is_measured(self) -> bool:
+        return len(self.running) == self._pods and bool(self.gets)
+
+    @property
     def is_done(self) -> bool:
-        return len(self.running) == self._pods and not self._loop.unanswered and not self._reader.unanswered
+        return self._is_measured and not self._loop.unanswered and not self._reader.unanswered
 
     def run_until(self, end: float) -> None:
         while (now := time.perf_counter()) < end and not self.is_done:
@@ -126,7 +130,7 @@ class Load:
 
     def _read(self, due: float) -> None:
         self._reads += 1
-        if 0 < len(self.running) < self._pods:
+        if self.running and not self._is_measured:
             number = next(reversed(self.running))
             target = self._targets[number // PODS_IN_NAMESPACE]
             self._reader.send(target.endpoint.request("GET", f"{target.pods}/pod-{number}"), due, self.gets)
@@ -206,8 +210,8 @@ def measure(
         Row("memory without pods", "MB", [empty], chart="Memory"),
         Row("peak of memory", "MB", [peak], chart="Memory"),
         Row("p99 of creates", "s", [percentile(load.creates, 99)], chart="Latency"),
-        Row("p99 of GETs", "s", [percentile(load.gets or [0], 99)], chart="Latency"),
-        Row("p99 of /readyz", "s", [percentile(load.health_checks or [0], 99)], chart="Latency"),
+        Row("p99 of GETs", "s", [percentile(load.gets, 99)], chart="Latency"),
+        Row("p99 of /readyz", "s", [percentile(load.health_checks, 99)], chart="Latency"),
         Row("p99 of pod start", "s", [percentile(load.starts(), 99)], chart="Latency"),
         Row("NotReady at some time", "nodes", [changed], chart="Nodes that were NotReady"),
         Row("pods started", "1/s", [sample.rate], better="more"),

@@ -344,6 +344,7 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
             "--rows pods 50kb --transports embedded --scale 0.004",
             "pods, embedded: finished",
         ),
+        ("cluster/limit", "--nodes 1 --pods 1 --fractions 1 --rate 500", "1 nodes, 1 pods: p99 of /readyz"),
         ("cluster/scaling", "--kinds Service --few 2 --many 4", "Service: delete, ratio"),
         ("apiserver/stalled", "--runs 1 --watchers 2 --pods 20", "peak memory with 2 stalled watchers"),
         (
