@@ -8,14 +8,16 @@ A task holds nothing after it has passed a checkpoint, so requests that depend o
 """
 
 import asyncio
+import math
 import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
-from contextlib import suppress
 from contextvars import Context, ContextVar
 from itertools import chain, islice, zip_longest
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
+
+from msgspec import Struct
 
 from kube.base.concurrency.cost import SLICE, items_per_time_slice
 
@@ -53,10 +55,13 @@ MAX_PAUSE_ITERATIONS: Final = 32
 """A throttled queue starts one unit of work whenever either limit is reached, so it never starves."""
 MIN_PAUSE_ITERATIONS: Final = 4
 """It pauses at least this long, because one write can cause more work than fits into an iteration."""
-_LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE}
-"""Writing the Events of a pod takes longer than starting it."""
+_LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE, "writes": 3 * SLICE}
+"""Writing the Events of a pod takes longer than starting it. The writes of one slice share a commit and a
+watch batch, so a shorter slice would make each write more expensive.
+"""
 _HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
 _REQUEST_COST_MICROSECONDS: Final = 125
+_DEADLINE_RESOLUTION_SECONDS: Final = 0.01
 
 DEFAULT_COST_MICROSECONDS: Final = 32
 """The microseconds that ``checkpoint`` assumes for the caller's next work by default. This is about the time
@@ -86,7 +91,7 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
 
 
 async def admit_request(
-    client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float | None = None
+    client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float = math.inf
 ) -> None:
     """Waits until a request from outside the cluster may begin, or for ``max_wait`` seconds.
 
@@ -97,10 +102,8 @@ async def admit_request(
         queue = "heartbeats"
     scheduler = get_checkpoint_scheduler()
     if not scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue):
-        with suppress(TimeoutError):
-            async with asyncio.timeout(max_wait):
-                flow = client, resource, subresource
-                await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow)
+        flow = client, resource, subresource
+        await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow, max_wait)
 
 
 def report_backlog(queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
@@ -125,10 +128,27 @@ async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> Asyn
         yield items[start : start + size]
 
 
+class _Waiter(Struct, eq=False, gc=False):
+    """A task's place in a queue."""
+
+    deadline: float
+    """The time at which the task continues without a time slice."""
+
+
 class _EventLoopTimeSlice:
     """The share of an event loop iteration that one kind of work may use, and the tasks that wait for that share."""
 
-    __slots__ = ("began", "entered", "holder", "length", "pause", "spent", "throttled", "waiting")
+    __slots__ = (
+        "began",
+        "entered",
+        "holder",
+        "length",
+        "next_deadline",
+        "pause",
+        "spent",
+        "throttled",
+        "waiting",
+    )
 
     def __init__(self, length: int) -> None:
         self.length = length
@@ -140,8 +160,10 @@ class _EventLoopTimeSlice:
         """The number of iterations for which this queue remains throttled."""
         self.pause = 0
         """The number of iterations until the next unit of work may start, if this queue is throttled."""
-        self.waiting: OrderedDict[Hashable, OrderedDict[object, asyncio.Future[None]]] = OrderedDict()
+        self.waiting: OrderedDict[Hashable, OrderedDict[_Waiter, asyncio.Future[None]]] = OrderedDict()
         """The waiting tasks of each flow, in order of arrival. The flow that was served last is at the end."""
+        self.next_deadline = math.inf
+        """When to look for overdue waiters. This is cheaper than a timer for each waiter."""
         self.holder: asyncio.Task[object] | None = None
         """The task woken last, which may skip the queue until this time slice ends. None if the queue is
         long.
@@ -159,6 +181,8 @@ class _EventLoopTimeSlice:
             self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
         elif not self.pause:
             self._wake(1)
+        if now >= self.next_deadline:
+            self._wake_overdue(now)
         self.entered = 0
         self.spent = 0
         self.holder = None
@@ -168,6 +192,16 @@ class _EventLoopTimeSlice:
         for woken in islice(filter(None, chain.from_iterable(rounds)), count):
             if not woken.done():
                 woken.set_result(None)
+
+    def _wake_overdue(self, now: float) -> None:
+        earliest = math.inf
+        for flow in self.waiting.values():
+            for waiter, woken in flow.items():
+                if waiter.deadline > now:
+                    earliest = min(earliest, waiter.deadline)
+                elif not woken.done():
+                    woken.set_result(None)
+        self.next_deadline = max(earliest, now + _DEADLINE_RESOLUTION_SECONDS)
 
 
 class CheckpointScheduler:
@@ -202,24 +236,29 @@ class CheckpointScheduler:
             found = self._slices.get(producer) or self._add_time_slice(producer)
             found.throttled = max(found.throttled, iterations)
 
-    async def wait_for_time_slice(self, cost: int, queue: Queue, flow: Hashable = None) -> None:
-        """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
-        Call this after `may_continue_without_yielding` has returned False.
+    async def wait_for_time_slice(
+        self, cost: int, queue: Queue, flow: Hashable = None, max_wait: float = math.inf
+    ) -> None:
+        """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``,
+        or for ``max_wait`` seconds. Call this after `may_continue_without_yielding` has returned False.
         """
         found = self._slices[queue]
         waiting = found.waiting.setdefault(flow, OrderedDict())
-        place = object()
+        waiter = _Waiter(self.stopwatch() + max_wait)
+        found.next_deadline = min(found.next_deadline, waiter.deadline)
         try:
             while True:
-                woken = waiting[place] = self._loop.create_future()
+                woken = waiting[waiter] = self._loop.create_future()
                 await woken
                 if self._try_charge_time_slice(found, cost):
                     is_long = len(waiting) > _SHORT_QUEUE_LENGTH
                     found.holder = None if is_long else asyncio.current_task(self._loop)
                     found.waiting.move_to_end(flow)
                     return
+                if self.stopwatch() >= waiter.deadline:
+                    return
         finally:
-            del waiting[place]
+            del waiting[waiter]
             if not waiting:
                 del found.waiting[flow]
 

@@ -175,3 +175,26 @@ def test_slow_iterations_do_not_admit_a_write_each():
         iterations(done, [*(reconcile() for _ in range(40)), *(write(done, "a") for _ in range(100))])
     )
     assert 9 <= sum(each.count("a pods") for each in found[:40]) <= 11
+
+
+def test_throttled_writes_begin_at_their_own_deadlines_wherever_they_wait():
+    began: dict[float, float] = {}
+
+    async def reconcile() -> None:
+        await checkpoint(SLICE, "controllers")
+        asyncio.get_running_loop()._now += 0.01
+
+    async def limited_write(max_wait: float) -> None:
+        loop = asyncio.get_running_loop()
+        arrived = loop.time()
+        await admit_request("a", "pods", "", is_write=True, max_wait=max_wait)
+        began[max_wait] = loop.time() - arrived
+
+    backlog = [*(reconcile() for _ in range(200)), *(write([], "a") for _ in range(100))]
+    run(iterations([], [*backlog, *map(limited_write, (1.0, 0.25, 0.5))]))
+    assert began == pytest.approx({0.25: 0.25, 0.5: 0.5, 1.0: 1.0}, abs=0.03)
+
+
+def test_without_a_backlog_the_writes_of_64_clients_share_an_iteration():
+    done: list[str] = []
+    assert len(run(iterations(done, [write(done, str(client)) for client in range(64)]))) == 1
