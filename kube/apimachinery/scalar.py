@@ -10,5 +10,5 @@ from __future__ import annotations
 class TypingOnlyStrMetaclass(type):
     """A metaclass for `str` subclasses that exist only for type checking. Their values are plain strings."""
 
-    def __instancecheck__(cls, instance: object) -> bool:
-        return isinstance(instance, str)
+    # msgspec checks every decoded value, so this avoids a Python call for each.
+    __instancecheck__ = staticmethod(type.__instancecheck__.__get__(str))

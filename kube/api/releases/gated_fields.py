@@ -1,9 +1,8 @@
 """Drops the fields of disabled features, like the dropDisabledFields functions in pkg/registry."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
 from importlib import import_module
-from operator import attrgetter
 from typing import Any, Final
 
 from msgspec import Struct
@@ -34,7 +33,6 @@ class _FieldNode(Struct, frozen=True):
 
     name: str
     attribute: str
-    read: Callable[[Any], Any]
     default: Any
     container: str
     """The container type of the field: ``[]`` for a list, ``map`` for a map, or "" for a single struct."""
@@ -69,18 +67,14 @@ def _build_field_tree(
                 cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
                 attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
                 container = "".join(kind.wrappers).replace("*", "")
-                found.append(
-                    _FieldNode(
-                        full, attribute, attrgetter(attribute), getattr(cls(), attribute), container, inner
-                    )
-                )
+                found.append(_FieldNode(full, attribute, getattr(cls(), attribute), container, inner))
         known[key] = tuple(found)
     return known[key]
 
 
 def _has_set_field(obj: Any, steps: tuple[_FieldNode, ...]) -> bool:
     for step in steps:
-        value = step.read(obj)
+        value = getattr(obj, step.attribute)
         if value is None or value == step.default:
             continue
         if not step.inner:
