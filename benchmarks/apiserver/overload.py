@@ -22,7 +22,8 @@ from benchmarks.results import percentile
 DESCRIPTION = (
     "In the rows from pods to 900kb, an administrator writes with the project's client. A write is finished when a "
     "watch shows its result: a Ready pod, an Established CRD, or the change itself. Two new clusters measure the best "
-    "rate with 16 and 128 unfinished writes, and a third gets a multiple of that rate. Each patched object has one "
+    "rate with 16 and 128 unfinished writes, and a third gets a multiple of that rate. The three run one after "
+    "the other, so use --runs if the machine's speed varies. Each patched object has one "
     "writer. Checked: every write succeeds, the watch stays open, no Lease is lost, and no node is NotReady. "
     "In the rows list, patch and get, "
     "the load comes from an ordinary user that ignores Retry-After. First, 32 connections measure the rate that the "
@@ -44,6 +45,7 @@ def add_options(parser: Parser) -> None:
     parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
     transports = backpressure.TRANSPORTS
     parser.option("--transports", list(transports), "how the administrator writes", choices=transports)
+    parser.option("--runs", 1, "number of runs of each of the administrator's loads")
     parser.option("--write-times", 3, "the administrator's load, as a multiple of the best rate")
     parser.option("--scale", 1, "multiplies the number of the administrator's writes", type=amount)
     parser.option("--times", 10, "the ordinary user's load, as a multiple of what the server can serve")
@@ -188,7 +190,8 @@ def run(report: Report, options: Namespace) -> None:
     for row in options.rows:
         if row in backpressure.LOADS:
             for transport in options.transports:
-                backpressure.measure(report, row, transport, options)
+                for _ in report.runs(options.runs, f"{row}, {transport}"):
+                    backpressure.measure(report, row, transport, options)
             continue
         report.progress(f"{row}: starting")
         with programs() as cluster:

@@ -357,3 +357,9 @@ def test_another_cluster_is_left_as_it_was_even_after_ctrl_c(tmp_path):
 def test_a_small_run_passes_its_own_checks(name, arguments, row):
     [measured] = [each for each in harness.measure(name, arguments.split()).rows if each.name == row]
     assert measured.median > 0
+
+
+def test_each_overload_run_adds_a_sample():
+    arguments = "--rows small --transports embedded --scale 0.002 --runs 2"
+    rows = harness.measure("apiserver/overload", arguments.split()).rows
+    assert {len(row.samples) for row in rows} == {2}
