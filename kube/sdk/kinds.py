@@ -30,6 +30,7 @@ class KindResolver:
         self._http = http
         self._pending_crds: dict[str, CustomResourceDefinition] = {}
         """CRDs that this client has written and that may not be served yet, keyed by name."""
+        self._discovering = asyncio.Lock()
 
     def add_pending_crd(self, crd: CustomResourceDefinition) -> None:
         """Registers a newly written CRD. The next lookup of its kind waits until the API server serves that
@@ -48,6 +49,17 @@ class KindResolver:
         else:
             if not self._pending_crds or found.group_resource not in self._pending_crds:
                 return found
+        is_first = not self._discovering.locked()
+        async with self._discovering:
+            if is_first:
+                return await self._discover_and_resolve(look_up, *names)
+        # The first call has probably found this kind too. If it failed, don't let the others time out one by one.
+        return await self._discover_and_resolve(look_up, *names)
+
+    def resolve_gvk(self, api_version: str, kind: str) -> Awaitable[Resource]:
+        return self.resolve(resource_for_kind, self._client.resources, api_version, kind)
+
+    async def _discover_and_resolve(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
         problems = [
             problem
             for crd in tuple(self._pending_crds.values())
@@ -63,9 +75,6 @@ class KindResolver:
             return look_up(*names)
         except LookupError as error:
             raise LookupError("; ".join([str(error), *problems])) from None
-
-    def resolve_gvk(self, api_version: str, kind: str) -> Awaitable[Resource]:
-        return self.resolve(resource_for_kind, self._client.resources, api_version, kind)
 
     async def _discover_served_kinds(self, *, built_in: bool = False) -> list[str]:
         if self._http is None:

@@ -8,6 +8,7 @@ import pytest
 import kube
 from kube.client.http import transport
 from kube.client.kubeconfig.connection import Connection
+from kube.client.wait import has_condition
 from tests.real_apiserver import real_apiserver
 from tests.sdk.contract.world import CRD, manifest
 
@@ -114,6 +115,19 @@ async def test_a_kind_can_be_used_right_after_its_crd(client, write_crd, use):
         await getattr(client, use)("sites" if use == "list" else SITE)
         await client.delete(crd)
         await client.wait_for_deletion(crd)
+
+
+@pytest.mark.parametrize("wrote_crd", [True, False])
+async def test_concurrent_calls_share_the_discovery_of_a_new_kind(cluster, remote, monkeypatch, wrote_crd):
+    (crd,) = await (remote if wrote_crd else cluster.client).apply(CRD)
+    await cluster.client.wait_for(crd, has_condition("Established"))
+    paths = []
+    get_raw = transport.HTTPTransport.get_raw
+    monkeypatch.setattr(
+        transport.HTTPTransport, "get_raw", lambda self, path: paths.append(path) or get_raw(self, path)
+    )
+    await asyncio.gather(*(remote.list("sites") for _ in range(100)))
+    assert paths.count("/apis") == 1
 
 
 async def test_a_new_field_can_be_used_right_after_its_crd_has_changed(client):
