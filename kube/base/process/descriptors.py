@@ -9,8 +9,8 @@ import sys
 from typing import Final
 
 RESERVED_DESCRIPTORS: Final = 150
-"""The number of file descriptors that connections must leave free. It is capped at half of the open file
-limit.
+"""The number of file descriptors that connections must leave free. It is capped at a quarter of the open
+file limit, so that a limit of 256 has room for one busy client.
 """
 _FALLBACK_OPEN_FILE_LIMIT: Final = 2**20
 
@@ -57,4 +57,4 @@ else:
         except OSError:
             return True
         os.close(descriptor)
-        return descriptor >= limit - min(RESERVED_DESCRIPTORS, limit // 2)
+        return descriptor >= limit - min(RESERVED_DESCRIPTORS, limit // 4)

@@ -45,7 +45,7 @@ def test_the_limit_is_raised_where_the_kernel_has_a_lower_one_than_it_reports(mo
     assert limits[1] == resource.RLIM_INFINITY
 
 
-@pytest.mark.parametrize("room", [40, 2 * RESERVED_DESCRIPTORS + 100])
+@pytest.mark.parametrize("room", [40, 4 * RESERVED_DESCRIPTORS + 100])
 def test_some_are_left_when_they_are_scarce(few_files, room):
     with few_files(room) as limit:
         assert not are_file_descriptors_scarce()
@@ -55,7 +55,7 @@ def test_some_are_left_when_they_are_scarce(few_files, room):
         left = limit - 1 - max(taken)
         for descriptor in taken:
             os.close(descriptor)
-        assert left == min(RESERVED_DESCRIPTORS, limit // 2)
+        assert left == min(RESERVED_DESCRIPTORS, limit // 4)
         assert not are_file_descriptors_scarce()
 
 
