@@ -2,6 +2,8 @@
 
 import asyncio
 from collections import OrderedDict
+from collections.abc import AsyncIterator, Hashable
+from contextlib import asynccontextmanager
 from contextvars import ContextVar
 from typing import Final
 
@@ -24,7 +26,7 @@ def classify_request(verb: str, plural: str) -> str:
 
 
 class RequestLimiter:
-    """A FIFO semaphore with a reserve against deadlocks.
+    """A semaphore that serves flows round-robin, and has a reserve against deadlocks.
 
     The running requests may all wait for a hand-written webhook server that writes through the same client. Its
     calls are then at the end of the queue. So if no request ends for ``STALL_SECONDS``, the newest ones may exceed
@@ -34,43 +36,62 @@ class RequestLimiter:
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._running = 0
-        self._waiting: OrderedDict[asyncio.Future[None], None] = OrderedDict()
+        self._waiting: OrderedDict[asyncio.Future[None], Hashable] = OrderedDict()
+        """The flow of each waiting request, in order of arrival."""
+        self._flows: OrderedDict[Hashable, OrderedDict[asyncio.Future[None], None]] = OrderedDict()
+        """The waiting requests of each flow. The flow that was served last is at the end."""
         self._stall_timer: asyncio.TimerHandle | None = None
 
-    async def __aenter__(self) -> None:
+    @asynccontextmanager
+    async def slot(self, flow: Hashable = None) -> AsyncIterator[None]:
         if self._running < self._limit:
             self._running += 1
-            return
-        admitted = asyncio.get_running_loop().create_future()
-        self._waiting[admitted] = None
+        else:
+            await self._wait_for_slot(flow)
+        try:
+            yield
+        finally:
+            self._release()
+
+    async def _wait_for_slot(self, flow: Hashable) -> None:
+        waiter = asyncio.get_running_loop().create_future()
+        self._waiting[waiter] = flow
+        self._flows.setdefault(flow, OrderedDict())[waiter] = None
         if self._stall_timer is None:
             self._restart_stall_timer()
         try:
-            await admitted
+            await waiter
         except asyncio.CancelledError:
-            self._waiting.pop(admitted, None)
-            if not admitted.cancelled():
+            if not waiter.cancelled():
                 self._release()
+            elif waiter in self._waiting:
+                self._dequeue(waiter)
             raise
-
-    async def __aexit__(self, *_: object) -> None:
-        self._release()
 
     def _release(self) -> None:
         self._running -= 1
-        self._admit_up_to(self._limit, newest_first=False)
+        while self._flows and self._running < self._limit:
+            flow, waiters = next(iter(self._flows.items()))
+            self._flows.move_to_end(flow)
+            self._admit(next(iter(waiters)))
         self._restart_stall_timer()
 
     def _use_reserve(self) -> None:
         self._stall_timer = None
-        self._admit_up_to(self._limit + RESERVE, newest_first=True)
+        while self._waiting and self._running < self._limit + RESERVE:
+            self._admit(next(reversed(self._waiting)))
 
-    def _admit_up_to(self, limit: int, *, newest_first: bool) -> None:
-        while self._waiting and self._running < limit:
-            admitted, _ = self._waiting.popitem(last=newest_first)
-            if not admitted.cancelled():
-                self._running += 1
-                admitted.set_result(None)
+    def _admit(self, waiter: asyncio.Future[None]) -> None:
+        self._dequeue(waiter)
+        if not waiter.cancelled():
+            self._running += 1
+            waiter.set_result(None)
+
+    def _dequeue(self, waiter: asyncio.Future[None]) -> None:
+        flow = self._waiting.pop(waiter)
+        del self._flows[flow][waiter]
+        if not self._flows[flow]:
+            del self._flows[flow]
 
     def _restart_stall_timer(self) -> None:
         if self._stall_timer is not None:

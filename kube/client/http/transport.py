@@ -240,7 +240,7 @@ class HTTPTransport:
         similar = self._limiters.setdefault(
             (pool, verb, plural, subresource), RequestLimiter(MAX_SIMILAR_REQUESTS)
         )
-        async with similar, total:
+        async with similar.slot(), total.slot(flow=similar):
             # Starting the other calls of a large gather can take so long that a new connection would time out.
             await asyncio.sleep(0)
             if self._is_closed and not was_closed:

@@ -10,9 +10,9 @@ def test_requests_that_wait_for_a_call_through_the_same_client_all_finish():
     limiter = RequestLimiter(MAX_SIMILAR_REQUESTS)
 
     async def create_with_webhook() -> None:
-        async with limiter, asyncio.timeout(10):
+        async with limiter.slot(), asyncio.timeout(10):
             await asyncio.sleep(0.01)
-            async with limiter:
+            async with limiter.slot():
                 await asyncio.sleep(0.01)
 
     async def main() -> None:
@@ -26,7 +26,7 @@ def test_a_silent_server_gets_a_bounded_number_of_requests_and_cancelling_frees_
     sent = []
 
     async def send(number: int) -> None:
-        async with limiter:
+        async with limiter.slot():
             sent.append(number)
             await asyncio.Event().wait()
 
