@@ -7,6 +7,7 @@ has to wait for the cache.
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from kube.apimachinery.errors import resource_version_too_large_error, service_unavailable, too_many_requests
@@ -67,6 +68,8 @@ class WatchCacheFeeder:
         self._corrupt: CorruptObjectError | None = None
         """The corrupt value that stops the cache from syncing. While this is set, lists are read from the store."""
         self._starting: asyncio.Task[None] | None = None
+        self._relist_steps = 0
+        """The pages and batches that the current relist has finished."""
         self._waiting: dict[asyncio.Future[None], int] = {}
         self._retry = BackoffState(_RETRY)
         self._closed = False
@@ -97,7 +100,7 @@ class WatchCacheFeeder:
     async def start(self) -> None:
         """Waits until the cache has synced and is watching the store.
 
-        Raises ApiError: 503 when the cache is closed, 429 when the start takes too long or a stored value
+        Raises ApiError: 503 when the cache is closed, 429 when the start makes no progress or a stored value
         can't be read.
         """
         if self._stream is not None:
@@ -105,16 +108,22 @@ class WatchCacheFeeder:
         if self._corrupt is not None and not self._closed:
             raise too_many_requests("storage is (re)initializing", 1)
         if not self.is_closed:
-            task = self._ensure_startup_task()
-            try:
+            await self._wait_for_startup()
+        self.raise_if_closed()
+        if self._stream is None:
+            raise too_many_requests("storage is (re)initializing", 1)
+
+    async def _wait_for_startup(self) -> None:
+        """Waits for as long as the startup advances. A cache starts at its first use, so it may have many objects
+        to load on a busy loop, and in-process clients don't retry.
+        """
+        task, steps = self._ensure_startup_task(), -1
+        while not task.done() and self._relist_steps > steps:
+            steps = self._relist_steps
+            with suppress(TimeoutError):
                 async with asyncio.timeout(self._wait_seconds):
                     # return_exceptions keeps a cancelled startup task from cancelling this caller too.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
-            except TimeoutError:
-                raise too_many_requests("storage is (re)initializing", 1) from None
-        self.raise_if_closed()
-        if self._stream is None:  # the watch started, but has already failed
-            raise too_many_requests("storage is (re)initializing", 1)
 
     def raise_if_closed(self) -> None:
         """Raises ApiError (503) if the cache is closed."""
@@ -136,6 +145,7 @@ class WatchCacheFeeder:
 
     def _ensure_startup_task(self) -> asyncio.Task[None]:
         if self._starting is None or self._starting.done():
+            self._relist_steps = 0
             self._starting = self._tasks.start(self._start_with_retries(), name=f"watch cache {self._prefix}")
         return self._starting
 
@@ -209,11 +219,12 @@ class WatchCacheFeeder:
         the cache until the whole list has been read.
         """
         self._watchers.close()
-        revision = 0
+        revision = self._relist_steps = 0
         listed: list[StoredObjectVersion] = []
         async for entries, at in self._storage.iter_all_pages():
             revision = at
             listed += entries
+            self._relist_steps += 1
         if self._corrupt is not None:
             log.warning("watch cache can read the stored objects again", prefix=self._prefix)
             self._corrupt = None
@@ -221,6 +232,7 @@ class WatchCacheFeeder:
         async for batch in iter_batches_with_checkpoints(listed, cost=1):
             for entry in batch:
                 self._cache.load_initial_entry(entry)
+            self._relist_steps += 1
         self._cache.revision = self._cache.floor = revision
         self._cache.starts += 1
         self._cache.loaded += len(listed)
