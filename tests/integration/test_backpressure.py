@@ -11,10 +11,12 @@ from benchmarks.cluster.scaling_workloads import manifest, pod, workload
 from kube import Client, Cluster, Operator, Webhook
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.storage import etcd3
 from kube.base.clock import LoopClock
 from kube.base.concurrency.checkpoints import report_backlog
+from kube.base.concurrency.cost import SLICE
 from kube.client import wait
-from kube.client.http import limiter
+from kube.client.http import limiter, transport
 from kube.simulation.loop import run
 from kube.store.apply import StateMachine
 from kube.store.member import Member
@@ -47,6 +49,27 @@ def test_most_pods_have_started_when_the_last_write_is_accepted(build, count):
     run(main())
 
 
+@pytest.mark.long
+def test_controllers_create_pods_no_faster_than_they_start():
+    async def main() -> None:
+        async with new_cluster(20) as cluster, cluster.client.watch("pods") as events:
+            for number in range(5):
+                replica_set = workload("ReplicaSet", number)
+                replica_set["spec"]["replicas"] = 400
+                await cluster.client.create(replica_set)
+            created, running, most_pending = set(), set(), 0
+            async for event in events:
+                created.add(event.object.metadata.name)
+                if event.object.status.phase == "Running":
+                    running.add(event.object.metadata.name)
+                most_pending = max(most_pending, len(created) - len(running))
+                if len(running) == 2000:
+                    break
+            assert most_pending < 600
+
+    run(main())
+
+
 def test_each_pod_has_its_started_event_before_it_is_ready():
     async def main() -> None:
         async with new_cluster(1) as cluster:
@@ -60,22 +83,55 @@ def test_each_pod_has_its_started_event_before_it_is_ready():
     run(main())
 
 
-def test_writes_wait_during_a_backlog_while_reads_pass_and_none_times_out():
-    async def keep_backlog() -> None:
-        while True:
-            report_backlog("pods")
-            asyncio.get_running_loop()._now += 0.5  # one write per iteration would take 100 s
-            await asyncio.sleep(0)
+async def keep_backlog(seconds_per_iteration: float) -> None:
+    while True:
+        report_backlog("pods")
+        asyncio.get_running_loop()._now += seconds_per_iteration
+        await asyncio.sleep(0)
 
+
+def test_writes_wait_during_a_backlog_while_reads_pass_and_none_times_out():
     async def main() -> None:
         async with served() as (_, connect), asyncio.TaskGroup() as tasks:
             assert await connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", 999)) == 201
-            busy = tasks.create_task(keep_backlog())
+            busy = tasks.create_task(keep_backlog(0.5))  # one write per iteration would take 100 s
             writes = [connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", n)) for n in range(200)]
             await writes[2]
             assert await connect("admin").send("GET", f"{MAPS}/unit-999") == 200
             assert sum(each.done() for each in writes) < 30
             assert Counter(await asyncio.gather(*writes)) == {201: 200}
+            busy.cancel()
+
+    run(main())
+
+
+def test_writes_with_a_short_timeout_get_429_instead_of_overtaking_others():
+    async def main() -> None:
+        async with served() as (_, connect), asyncio.TaskGroup() as tasks:
+            assert await connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", 999)) == 201
+            busy = tasks.create_task(keep_backlog(0.02))
+            objects = [manifest("v1", "ConfigMap", n) for n in range(100)]
+            codes = await asyncio.gather(
+                *(connect("admin").send("POST", f"{MAPS}?timeout=2s", obj) for obj in objects)
+            )
+            busy.cancel()
+            assert set(codes) == {201, 429}
+            assert codes.count(201) < 25
+            assert await connect("admin").send("POST", MAPS, objects[codes.index(429)]) == 201
+
+    run(main())
+
+
+def test_the_first_list_of_a_resource_waits_while_its_cache_loads_on_a_busy_loop(monkeypatch):
+    monkeypatch.setattr(etcd3, "PAGE", 2)
+    monkeypatch.setattr(etcd3, "DECODE_COST", SLICE)
+
+    async def main() -> None:
+        async with new_cluster(0) as cluster, asyncio.TaskGroup() as tasks:
+            for number in range(100):
+                await cluster.client.create(manifest("v1", "Event", number, involvedObject={"name": "a"}))
+            busy = tasks.create_task(keep_backlog(0.2))
+            assert len(await cluster.client.list("events", label_selector="unit")) == 100
             busy.cancel()
 
     run(main())
@@ -140,6 +196,15 @@ async def test_reads_leases_and_callbacks_pass_the_writes_that_wait_for_a_webhoo
         await client.create(manifest("coordination.k8s.io/v1", "Lease", 0))
         release.set()
     assert len(await client.list(ConfigMap, namespace="default", label_selector="!unit")) == 150
+
+
+@pytest.mark.long
+async def test_a_client_sends_the_writes_of_different_kinds_round_robin(remote, monkeypatch):
+    _, client = remote
+    monkeypatch.setattr(transport, "MAX_REQUESTS", 1)
+    objects = [manifest("v1", kind, n) for kind in ("ConfigMap", "Secret") for n in range(20)]
+    created = sorted(await asyncio.gather(*map(client.create, objects)), key=version)
+    assert [type(each) for each in created[1:-1]] == [ConfigMap, Secret] * 19
 
 
 @pytest.mark.long

@@ -357,20 +357,25 @@ class LimitFilters:
     async def apply_backpressure(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """Delays a write while the cluster has a backlog, but never so long that it would time out.
 
-        This precedes flow control, so that waiting writes occupy no seats.
+        After a quarter of the server's timeout, the write proceeds anyway. One whose own timeout is too short for that
+        gets 429, because it would otherwise overtake the others. This precedes flow control, so that waiting
+        writes occupy no seats.
         """
         info = exchange.info
         if info.verb not in _READ_VERBS and info.is_resource_request:
             arrived = self._clock.monotonic()
             deadline = exchange.observation.deadline or arrived + self._timeout
-            await admit_request(
+            server_limit, client_limit = self._timeout / 4, (deadline - arrived) * 3 / 4
+            is_admitted = await admit_request(
                 exchange.user.username,
                 info.resource,
                 info.subresource,
                 is_write=True,
-                max_wait=(deadline - arrived) / 4,
+                max_wait=min(server_limit, client_limit),
             )
             exchange.observation.waited += self._clock.monotonic() - arrived
+            if not is_admitted and client_limit < server_limit:
+                return self._too_many_requests_response(exchange)
         return await inner(exchange)
 
     async def apply_flow_control(self, inner: Inner, exchange: RequestState) -> HandlerResponse:

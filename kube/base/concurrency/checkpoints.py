@@ -30,6 +30,7 @@ Queue = Literal[
     "requests",
     "informers",
     "controllers",
+    "pod creations",
     "scheduler",
     "pods",
     "events",
@@ -43,8 +44,9 @@ _THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
     "watches": ("writes",),
     "informers": ("writes",),
     "controllers": ("writes",),
-    "scheduler": ("writes",),
-    "pods": ("writes",),
+    "pod creations": ("writes",),
+    "scheduler": ("writes", "pod creations"),
+    "pods": ("writes", "pod creations"),
     "events": ("writes", "pods"),
 }
 """The queues that are throttled while a queue has a backlog."""
@@ -92,8 +94,8 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
 
 async def admit_request(
     client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float = math.inf
-) -> None:
-    """Waits until a request from outside the cluster may begin, or for ``max_wait`` seconds.
+) -> bool:
+    """Waits until a request from outside the cluster may begin. Returns False if ``max_wait`` seconds pass first.
 
     Waiting requests are admitted round-robin by client and resource, so a flood delays mostly itself.
     """
@@ -101,9 +103,20 @@ async def admit_request(
     if (resource, subresource) in _HEARTBEAT_RESOURCES:
         queue = "heartbeats"
     scheduler = get_checkpoint_scheduler()
-    if not scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue):
-        flow = client, resource, subresource
-        await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow, max_wait)
+    if scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue):
+        return True
+    flow = client, resource, subresource
+    return await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow, max_wait)
+
+
+async def admit_pod_creation(owner: Hashable) -> None:
+    """Waits until a controller may create a pod. Owners are served round-robin.
+
+    One write can ask for thousands of pods, so throttling clients alone would not bound the pods that wait to start.
+    """
+    scheduler = get_checkpoint_scheduler()
+    if not scheduler.may_continue_without_yielding(DEFAULT_COST_MICROSECONDS, "pod creations"):
+        await scheduler.wait_for_time_slice(DEFAULT_COST_MICROSECONDS, "pod creations", owner)
 
 
 def report_backlog(queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
@@ -238,9 +251,11 @@ class CheckpointScheduler:
 
     async def wait_for_time_slice(
         self, cost: int, queue: Queue, flow: Hashable = None, max_wait: float = math.inf
-    ) -> None:
-        """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``,
-        or for ``max_wait`` seconds. Call this after `may_continue_without_yielding` has returned False.
+    ) -> bool:
+        """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
+        Returns False if ``max_wait`` seconds pass first.
+
+        Call this after `may_continue_without_yielding` has returned False.
         """
         found = self._slices[queue]
         waiting = found.waiting.setdefault(flow, OrderedDict())
@@ -254,9 +269,9 @@ class CheckpointScheduler:
                     is_long = len(waiting) > _SHORT_QUEUE_LENGTH
                     found.holder = None if is_long else asyncio.current_task(self._loop)
                     found.waiting.move_to_end(flow)
-                    return
+                    return True
                 if self.stopwatch() >= waiter.deadline:
-                    return
+                    return False
         finally:
             del waiting[waiter]
             if not waiting:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.concurrency.checkpoints import admit_pod_creation
 from kube.client.cache.lister import Lister
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
@@ -114,7 +115,7 @@ _CURRENT: Final[ContextVar[ReconcileWriteLog | None]] = ContextVar("writes", def
 
 
 class WriteRecordingTransport:
-    """A transport that records the writes of each reconciliation.
+    """A transport that records the writes of each reconciliation, and applies backpressure to new pods.
 
     Once ``is_stopped`` returns True, writes block until their task is cancelled, so that a stopped controller
     writes nothing.
@@ -132,9 +133,11 @@ class WriteRecordingTransport:
         )
 
     async def _send_and_record_write(self, request: Request) -> Any:
+        writes = _CURRENT.get()
+        if request.verb == "create" and request.resource.plural == "pods" and not request.subresource:
+            await admit_pod_creation(writes)
         if self._is_stopped():
             await asyncio.get_running_loop().create_future()
-        writes = _CURRENT.get()
         if writes is None:
             return await self._inner.call(request)
         aim = writes.find_cached_object_for_request(request)
