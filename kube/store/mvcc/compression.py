@@ -16,6 +16,8 @@ from kube.store.kv import KeyValue
 
 _MIN_VALUE_BYTES: Final = 200
 """Values smaller than this many bytes are not worth compressing."""
+_MAX_VALUE_BYTES: Final = 64_000
+"""Compressing a larger value could block the event loop for longer than a time slice."""
 _RAW_DEFLATE_WBITS: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
 """The size of the compression dictionary. Deflate can't look back much further than this."""
@@ -89,7 +91,7 @@ class Compressor:
     def compress(self, kv: KeyValue) -> bool:
         """Compresses the value of ``kv`` in place. Returns whether compression was attempted."""
         value = kv.content
-        if type(value) is not bytes or len(value) < _MIN_VALUE_BYTES:
+        if type(value) is not bytes or not _MIN_VALUE_BYTES <= len(value) <= _MAX_VALUE_BYTES:
             return False
         name = b"/".join(kv.key.split(b"/", 3)[:3])  # the key's resource prefix, such as /registry/pods
         kind = self._kinds.get(name)

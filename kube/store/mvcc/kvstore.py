@@ -31,8 +31,9 @@ _MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
-_CHANGES_PER_COMPRESSION = 12
-"""Compressing one value counts as this many units of pruning work."""
+_CHANGES_PER_COMPRESSION = 4
+_COMPRESSED_BYTES_PER_CHANGE = 800
+"""Compressing a value counts as a fixed number of units of pruning work, plus one for this many bytes."""
 COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
@@ -393,7 +394,6 @@ class KVStore:
         keys = [*live, *self.dead]
         for at in range(0, len(keys), _PRUNE_BATCH_KEYS):
             portion = keys[at : at + _PRUNE_BATCH_KEYS]
-            compressed = 0
             for key in portion:
                 base = live.get(key)
                 if base is None or base.mod_revision > floor:
@@ -401,8 +401,8 @@ class KVStore:
                 if base is not None and base.mod_revision < floor:
                     bases.append(base)
                     if compress is not None and compress(base):
-                        compressed += 1
-            yield _PRUNE_BATCH_KEYS // _KEYS_PER_CHANGE + compressed * _CHANGES_PER_COMPRESSION
+                        yield _CHANGES_PER_COMPRESSION + len(base.content) // _COMPRESSED_BYTES_PER_CHANGE
+            yield _PRUNE_BATCH_KEYS // _KEYS_PER_CHANGE
         self.bases = tuple(bases)
         self.base_revision = floor
         changes.drop_changes_before(changes.position_of_revision(floor))

@@ -130,6 +130,21 @@ def test_values_that_do_not_shrink_stay_as_they_are(monkeypatch: pytest.MonkeyPa
     assert len(compressed) == 1, "the value that serves as the dictionary"
 
 
+@pytest.mark.parametrize("size", [10_000, 50_000, 900_000])
+def test_one_pruning_step_compresses_a_bounded_number_of_bytes(monkeypatch, size) -> None:
+    monkeypatch.setattr(kvstore, "COMPRESSION_THRESHOLD_BYTES", 0)
+    store, value = KVStore(), b"x" * size
+    for number in range(100):
+        store.revision += 1
+        store.put(b"/registry/configmaps/%d" % number, value, 0)
+    store.compact(store.revision)
+    has_more = True
+    while has_more:
+        before = in_memory(store)
+        has_more = store.prune(500)
+        assert before - in_memory(store) < 500_000
+
+
 def test_replicas_of_one_process_share_their_versions() -> None:
     leader, follower = KVStore(), KVStore()
     follower.twins = leader.live
