@@ -43,13 +43,21 @@ class Wire(asyncio.Transport):
         self.connection.connection_made(self)
 
     def send(
-        self, method: str, path: str, body: object = None, kind: str = "application/json"
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        kind: str = "application/json",
+        *,
+        gzip: bool = False,
     ) -> asyncio.Future[int]:
         """The result is the status of the answer."""
         data = b"" if body is None else json.dumps(body).encode()
+        encoding = "Accept-Encoding: gzip\r\n" if gzip else ""
         head = (
             f"{method} {path} HTTP/1.1\r\nHost: kubernetes\r\nUser-Agent: operator/1\r\nAccept: application/json\r\n"
-            f"Authorization: Bearer {self._token}\r\nContent-Type: {kind}\r\nContent-Length: {len(data)}\r\n\r\n"
+            f"Authorization: Bearer {self._token}\r\n{encoding}"
+            f"Content-Type: {kind}\r\nContent-Length: {len(data)}\r\n\r\n"
         )
         self.received, self._status = [], asyncio.get_running_loop().create_future()
         self.connection.data_received(head.encode() + data)

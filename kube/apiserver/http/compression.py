@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from zlib import _Compress
 
 GZIP_THRESHOLD_BYTES: Final = 128 * 1024
+GZIP_BYTES_PER_MICROSECOND: Final = 250
 _LEVEL: Final = 1
 _GZIP_WINDOW_BITS: Final = 31
 """zlib's window bits for the gzip format."""

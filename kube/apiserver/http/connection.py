@@ -18,6 +18,7 @@ from httptools import HttpParserError, HttpParserInvalidMethodError, HttpParserU
 from multidict import CIMultiDict
 
 from kube.apiserver.http.compression import (
+    GZIP_BYTES_PER_MICROSECOND,
     GZIP_THRESHOLD_BYTES,
     accepts_gzip,
     new_gzip_compressor,
@@ -47,6 +48,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.http.write_buffers import shrink_write_buffers
 from kube.base.clock import Clock
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
@@ -443,6 +445,7 @@ class Connection(asyncio.Protocol):
         for piece in pieces:
             data = await compute_piece(piece)
             if packer is not None:
+                await checkpoint(len(data) // GZIP_BYTES_PER_MICROSECOND)
                 data = packer.compress(data)
             if data:
                 self.write(encode_chunk(data))
