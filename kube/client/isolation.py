@@ -17,6 +17,7 @@ from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.base.concurrency.checkpoints import admit_request
 from kube.client.errors import ClientClosedError
+from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
 
 T = TypeVar("T")
@@ -60,7 +61,8 @@ class CopyingTransport:
             # Copy before waiting, because the caller may change the object meanwhile.
             request = _copy_request(request)
         finally:
-            is_write = request.verb not in ("get", "list")
+            # A webhook's write is not throttled, because a write that has begun waits for it.
+            is_write = request.verb not in ("get", "list") and not IS_IN_WEBHOOK.get()
             await admit_request(self, request.resource.plural, request.subresource, is_write=is_write)
         try:
             response = await self._inner.call(request)

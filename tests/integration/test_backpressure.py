@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import random
 import weakref
 from collections import Counter
 
@@ -11,6 +12,7 @@ from benchmarks.cluster.scaling_workloads import manifest, pod, workload
 from kube import Client, Cluster, Operator, Webhook
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.backend.retry_queue import MAX_HOLD_SECONDS, RetryQueue
 from kube.apiserver.storage import etcd3
 from kube.base.clock import LoopClock
 from kube.base.concurrency.checkpoints import report_backlog
@@ -133,6 +135,65 @@ def test_the_first_list_of_a_resource_waits_while_its_cache_loads_on_a_busy_loop
             busy = tasks.create_task(keep_backlog(0.2))
             assert len(await cluster.client.list("events", label_selector="unit")) == 100
             busy.cancel()
+
+    run(main())
+
+
+def test_concurrent_patches_of_one_object_take_a_few_attempts_each():
+    attempts = []
+
+    async def validate(obj):
+        attempts.append(obj)
+
+    async def main() -> None:
+        operator = Operator(webhooks=[Webhook(ConfigMap, validate=validate, label_selector="unit")])
+        async with new_cluster(0) as cluster, operator.running(cluster.client):
+            shared = await cluster.client.create(manifest("v1", "ConfigMap", 0))
+            await asyncio.gather(*(cluster.client.patch(shared, {"data": {f"k{n}": ""}}) for n in range(60)))
+            assert len((await cluster.client.get(shared)).data) == 60
+
+    run(main())
+    assert 60 < len(attempts) < 4 * 60
+
+
+def test_a_retry_that_hangs_delays_the_next_only_briefly():
+    async def main() -> float:
+        loop, queue = asyncio.get_running_loop(), RetryQueue()
+        began = loop.time()
+        async with asyncio.timeout(60), queue.hold("object"), queue.hold("other"), queue.hold("object"):
+            return loop.time() - began
+
+    assert run(main()) == pytest.approx(MAX_HOLD_SECONDS)
+
+
+def test_the_write_of_an_embedded_webhook_does_not_wait_behind_throttled_writes():
+    async def validate(obj, client):
+        await client.create(ConfigMap(metadata=ObjectMeta(generate_name="audit-")))
+
+    async def main() -> None:
+        operator = Operator(webhooks=[Webhook(ConfigMap, validate=validate, label_selector="unit")])
+        async with new_cluster(0) as cluster, operator.running(cluster.client), asyncio.TaskGroup() as tasks:
+            busy = tasks.create_task(keep_backlog(0.05))
+            await asyncio.gather(*(cluster.client.create(manifest("v1", "ConfigMap", n)) for n in range(100)))
+            busy.cancel()
+            assert len(await cluster.client.list(ConfigMap, label_selector="unit")) == 100
+
+    run(main())
+
+
+def test_the_compression_of_many_large_responses_shares_one_time_slice():
+    async def main() -> None:
+        async with served() as (cluster, connect):
+            text = random.Random(1).randbytes(125_000).hex()
+            await cluster.client.create(manifest("v1", "ConfigMap", 0, data={"a": text}))
+            readers = [connect("admin") for _ in range(20)]
+            for reader in readers:
+                reader.send("GET", f"{MAPS}/unit-0", gzip=True)
+            with_body = 0
+            while with_body < len(readers):
+                await asyncio.sleep(0)
+                before, with_body = with_body, sum(len(each.received) > 1 for each in readers)
+                assert with_body - before <= 4
 
     run(main())
 

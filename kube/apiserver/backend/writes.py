@@ -30,6 +30,7 @@ from kube.apiserver.authorization.interface import Authorizer, Decision, retry_w
 from kube.apiserver.backend.changes import ObjectUpdatePlan
 from kube.apiserver.backend.managed_fields import revert_invalid_managed_fields
 from kube.apiserver.backend.permissions import authorize, build_authz_attributes
+from kube.apiserver.backend.retry_queue import MAX_UNQUEUED_ATTEMPTS, RetryQueue
 from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
@@ -64,6 +65,7 @@ class WriteHandler:
     def __init__(self, authorizer: Authorizer, admission: AdmissionChain) -> None:
         self._authorizer = authorizer
         self._admission = admission
+        self._retries = RetryQueue()
 
     async def create(self, target: ServedResourceContext, ctx: Context, body: ApiObject) -> Result:
         new = await target.set_defaults_and_managed_fields(ctx, None, body)
@@ -95,14 +97,20 @@ class WriteHandler:
                     await undo.pop()()
 
     async def update(
-        self, target: ServedResourceContext, ctx: Context, change: ObjectUpdatePlan
+        self,
+        target: ServedResourceContext,
+        ctx: Context,
+        change: ObjectUpdatePlan,
+        *,
+        is_queued: bool = False,
     ) -> ObjectResult:
         """Executes an update, patch or apply. All steps are retried after a conflicting write."""
         rest = target.rest
         assert isinstance(rest, Store | ScaleRest)
         update = rest.begin_update(ctx, change.preconditions, may_create=change.may_create)
         undo: Undo = []
-        while True:
+        conflicts = 0
+        while is_queued or conflicts < MAX_UNQUEUED_ATTEMPTS:
             try:
                 if isinstance(rest, Store):
                     return await self._attempt_optimistic_update(rest, ctx, change, update, undo)
@@ -113,6 +121,7 @@ class WriteHandler:
                 change = replace(change, has_managers=False)  # as upstream, retry without managed fields
             except Exception as error:
                 if await update.should_retry(error):
+                    conflicts += 1
                     continue
                 if isinstance(error, StorageError):
                     raise storage_error_to_api_error(error, ctx.resource, ctx.name) from None
@@ -120,6 +129,8 @@ class WriteHandler:
             finally:
                 while undo:
                     await undo.pop()()
+        async with self._retries.hold((ctx.resource.storage_prefix, ctx.namespace, ctx.name)):
+            return await self.update(target, ctx, change, is_queued=True)
 
     async def _attempt_optimistic_update(
         self, store: Store, ctx: Context, change: ObjectUpdatePlan, update: OptimisticKeyUpdate, undo: Undo
