@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from kube.client.leaderelection.candidate import ElectionConfig
     from kube.cluster.cluster import Cluster
     from kube.cluster.config import ClusterConfig
-    from kube.cri.programs.program import PodProgram
     from kube.cri.programs.rules import ImageRule
     from kube.dashboard.server import Dashboard
     from kube.etcd.client.config import Etcd3Config
@@ -53,6 +52,7 @@ if TYPE_CHECKING:
     from kube.sdk.controller import Controller, Operator
     from kube.sdk.convert import from_dict, to_dict, to_yaml
     from kube.sdk.crd.definition import build_crd
+    from kube.sdk.programs.program import PodProgram
     from kube.sdk.triggers import generation_changed
     from kube.sdk.units import parse_duration, parse_quantity
     from kube.sdk.webhooks.webhook import Webhook
@@ -94,7 +94,7 @@ else:
         "Model": "kube.client.classes.model",
         "NotFoundError": "kube.apimachinery.errors",
         "Operator": "kube.sdk.controller",
-        "PodProgram": "kube.cri.programs.program",
+        "PodProgram": "kube.sdk.programs.program",
         "PrinterColumn": "kube.client.classes.model",
         "ScaleSubresource": "kube.client.classes.model",
         "Snapshot": "kube.snapshots.snapshot",

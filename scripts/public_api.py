@@ -115,7 +115,7 @@ ATTRIBUTES = {
     "EmbeddedStore": {"etcd_address"},
     "Informer": {"error"},
     "KubeconfigError": {"path"},
-    "PodProgram": {"args", "container", "environment", "name", "namespace"},
+    "PodProgram": {"args", "container", "environment", "host", "name", "namespace"},
     "Ref": {"path", "tell"},
     "RowView": {"columns", "size"},
     "Rule": {"hits"},

@@ -18,8 +18,8 @@ from benchmarks.processes import megabytes
 from kube import Cluster
 from kube.cli.heap import find_malloc_trim
 from kube.client.tls import create_tls_context
-from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
+from kube.sdk.programs.program import PodProgram
 
 DESCRIPTION = (
     "In each round, five clients each create a namespace and a CRD with new names, over HTTPS. They use custom "

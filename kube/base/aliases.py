@@ -44,6 +44,7 @@ MOVED_MODULES: Final = MappingProxyType(
         "kube.client.lease_candidate": "kube.client.leaderelection.candidate",
         "kube.controllers.framework": "kube.controllers.framework.interface",
         "kube.cri.distributions": "kube.cri.simulated.distributions",
+        "kube.cri.programs.program": "kube.sdk.programs.program",
         "kube.cri.scripts": "kube.cri.simulated.scripts",
         "kube.kubelet.node": "kube.kubelet.node.state",
         "kube.kubelet.node_failures": "kube.kubelet.simulated.node_failures",

@@ -2,17 +2,14 @@
 
 import re
 import sys
-import traceback
 from contextlib import redirect_stdout
-from importlib import import_module
-from importlib.machinery import SourceFileLoader
 from pathlib import Path
-from types import ModuleType
 from typing import Final
 
 import click
 
 from kube.apimachinery.yaml import writer
+from kube.cli.sources import import_source
 from kube.client.classes.model import CustomResource, get_class_options
 from kube.sdk.controller import Operator
 from kube.sdk.installation import build_manifests, has_webhooks
@@ -89,7 +86,8 @@ def _find_definitions(source: str) -> list[type[CustomResource] | Operator]:
     place, _, name = source.rpartition(":")
     if not (place and name.isidentifier()):  # a Windows path has a colon too
         place, name = source, ""
-    module = _import_source(place)
+    with redirect_stdout(sys.stderr):  # what the module prints is not a part of the YAML
+        module = import_source(place)
     classes = {
         key: value
         for key, value in vars(module).items()
@@ -113,31 +111,3 @@ def _is_base_class(cls: type[CustomResource]) -> bool:
     """Returns whether a class only passes something on to other classes, such as their group."""
     has_fields = len(cls.__struct_fields__) > len(CustomResource.__struct_fields__)
     return bool(cls.__subclasses__()) and not (has_fields and "group" in get_class_options(cls))
-
-
-def _import_source(place: str) -> ModuleType:
-    path = Path(place).expanduser()
-    is_file = path.suffix == ".py" or path.is_file() or not all(map(str.isidentifier, place.split(".")))
-    if is_file and not path.is_file():
-        raise click.ClickException(f"{place} is not a file: pass a Python file, or a module such as shop.api")
-    sys.path.insert(0, str(path.absolute().parent if is_file else Path.cwd()))
-    try:
-        with redirect_stdout(sys.stderr):  # what the module prints is not a part of the YAML
-            return _run_file(path) if is_file else import_module(place)
-    except (Exception, SystemExit) as error:  # noqa: BLE001  # the user's code may raise anything
-        frames = [each for each in traceback.extract_tb(error.__traceback__) if each.name == "<module>"]
-        where = f"{frames[-1].filename}, line {frames[-1].lineno}: " if frames else ""
-        hint = ". Pass a file of a package by its module name" if "relative import" in str(error) else ""
-        raise click.ClickException(
-            f"can't import {place}: {where}{type(error).__name__}: {error}{hint}"
-        ) from None
-
-
-def _run_file(path: Path) -> ModuleType:
-    # The file's own name may be taken, as that of operator.py or types.py is.
-    name = f"_crd_source_{path.resolve()}".replace(".", "_")
-    if name not in sys.modules:
-        module = sys.modules[name] = ModuleType(name)
-        module.__file__, module.__package__ = str(path), ""
-        SourceFileLoader(name, str(path)).exec_module(module)
-    return sys.modules[name]

@@ -14,6 +14,7 @@ from kube.cli.errors import CommandError
 PACKAGE: Final = Path(__file__).parents[1]
 TEMPLATES: Final = {
     "operator": ("controller", ("pytest", "mypy"), "pytest"),
+    "services": ("services", ("pytest",), "pytest"),
     "jobs": ("jobs", ("pytest",), "pytest"),
     "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
     "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
@@ -30,6 +31,7 @@ def init(template: str, directory: Path) -> None:
 
     \b
     operator   a custom resource class, its controller, tests and manifests
+    services   a front end, an API and a database whose pods are coroutines
     jobs       an aiohttp service whose Jobs are coroutines, and survive a crash
     web        a FastAPI application with a cluster inside
     what-if    scenarios for kube simulate, with a dump of a cluster

@@ -1,11 +1,13 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
 from kube.api.releases.features import LATEST, EnabledFeatureGates, list_ineffective_gates, resolve_features
+from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
@@ -72,7 +74,7 @@ class ClusterApiServer:
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
-        self._make_client: Callable[[], Client] | None = None
+        self._make_client: Callable[[UserInfo, str], Client] | None = None
         self._server: ApiServer | None = None
 
     async def start(
@@ -133,7 +135,7 @@ class ClusterApiServer:
             return self._server
 
         await system.components.start(create_server, name="api-server")
-        self._make_client = lambda: self._new_client(system, find_kubelet, documents)
+        self._make_client = partial(self._new_client, system, find_kubelet, documents)
 
     async def _resolve_feature_gates(self, store: Store) -> EnabledFeatureGates:
         """Raises ConfigurationError."""
@@ -154,12 +156,17 @@ class ClusterApiServer:
         return features
 
     def _new_client(
-        self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]
+        self,
+        system: ActorSystem,
+        find_kubelet: FindKubelet,
+        documents: Mapping[str, bytes],
+        user: UserInfo,
+        namespace: str,
     ) -> "Client":
         from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
 
         transport: Transport = CopyingTransport(
-            LocalTransport(self.loopback.build_external_client_backend(), ADMIN)
+            LocalTransport(self.loopback.build_external_client_backend(), user)
         )
         if (tracer := system.causes.tracer) is not None:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
@@ -168,13 +175,14 @@ class ClusterApiServer:
         return Client(
             transport,
             resources=self.loopback.resources,
-            streams=lambda: self._create_pod_streams(find_kubelet),
+            namespace=namespace,
+            streams=lambda: self._create_pod_streams(find_kubelet, user),
             clock=system.clock,
             documents={**documents, "/version": version_document(self.features)},
             webhooks=InProcessWebhooks(self.loopback.webhook_handlers),
         )
 
-    def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
+    def _create_pod_streams(self, find_kubelet: FindKubelet, user: UserInfo) -> "LocalPodStreams":
         from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # lazy import: not needed at startup
 
         instance = self.loopback.instance
@@ -182,7 +190,7 @@ class ClusterApiServer:
             raise RuntimeError("the cluster is not running")
         return LocalPodStreams(
             self.loopback.build_external_client_backend(),
-            ADMIN,
+            user,
             find_kubelet,
             lambda: instance.outgoing.kubelets,
         )
@@ -244,10 +252,14 @@ class ClusterApiServer:
     @property
     def client(self) -> "Client":
         if self._client is None:
-            if self._make_client is None:
-                raise RuntimeError("the cluster is not running")
-            self._client = self._make_client()
+            self._client = self.create_client(ADMIN, "default")
         return self._client
+
+    def create_client(self, user: UserInfo, namespace: str) -> "Client":
+        """Returns a new in-process client, which the caller must close."""
+        if self._make_client is None:
+            raise RuntimeError("the cluster is not running")
+        return self._make_client(user, namespace)
 
     @property
     def reader(self) -> TypedClient:

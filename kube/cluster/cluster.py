@@ -77,6 +77,7 @@ __all__ = ("Cluster", "ClusterConfig")
 T = TypeVar("T")
 
 _MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
+_PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
@@ -174,6 +175,7 @@ class Cluster:
         await import_in_thread(
             *(("kube.actors.scheduler.actor",) if config.scheduler else ()),
             *controller_modules(name for name in self._controllers if name not in ACTIVATION),
+            *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
         )
         store = self._store = await self._cluster_store.open(system, rng)
@@ -249,6 +251,7 @@ class Cluster:
         )
         if (original := self.config.snapshot_contents) is not None:
             await machines.restore_from_snapshot(original.killed)
+        await machines.recover_program_files()
         await machines.recover_autoscaled_nodes()
         if self._controllers:
             await steps.wait_until_done_or_blocked(self.start_component(CONTROLLER_MANAGER_NAME))
@@ -262,8 +265,8 @@ class Cluster:
         await wait_until_usable(steps, system, self.reader, self._controllers, configs)
 
     async def stop(self) -> None:
-        """Stop everything. The pods' programs get two seconds to clean up, and then so do the application's
-        actors. Idempotent.
+        """Stop everything. The pods' programs get two seconds to clean up, or ``shutdown_grace_period``. Then
+        the application's actors get two seconds. Idempotent.
 
         If the caller is cancelled, shutdown completes before CancelledError is raised. If the cluster has
         failed, raises the cause, unless ``wait`` already has. Raises StopTimeoutError if an actor ignored its
@@ -441,6 +444,15 @@ class Cluster:
     def reader(self) -> TypedClient:
         """Like ``client``, but it returns the cached objects without copying them. The objects must not be modified."""
         return self._api.reader
+
+    async def address(self, name: str, port: int) -> tuple[str, int]:
+        """Return the host and the port at which this program reaches a TCP port of a Service.
+
+        ``name`` is any name of cluster DNS, as seen from the namespace ``default``: ``web``, ``web.shop`` or
+        ``db-0.db``. The address is valid until the Service is deleted. Raises LookupError if the Service or its
+        port does not exist.
+        """
+        return await _require_cluster_running(self._machines).programs.resolve_address(name, port)
 
     @cached_property
     def faults(self) -> "Faults":

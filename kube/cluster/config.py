@@ -36,10 +36,10 @@ from kube.base.logging import get_logger
 from kube.base.paths import pin_path
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
+from kube.sdk.programs.program import PodProgram
 from kube.store.kv import Store
 from kube.tracing.options import TracingOptions
 
@@ -215,9 +215,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     this host's /etc/resolv.conf.
     """
     publish: Sequence[str] = ()
-    """Ports of real nodes to publish on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host port comes
+    """Ports of the nodes to publish on 127.0.0.1: ``["8080:30080", "5353:30053/udp"]``. The host port comes
     first; 0 picks a free port, which ``Cluster.published`` reports. ``8080:node-1:80`` forwards to one node
-    only.
+    only. Without real nodes, the TCP node ports of Services lead to ``programs``.
     """
     load_balancers: bool = False
     """Whether Services of type LoadBalancer get an address. With real nodes, the address is reachable from
@@ -230,7 +230,14 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         | File
     ) = ()
     """Host programs or coroutines to run for simulated pods with matching images: rules, or a dict that maps
-    images to coroutine functions. A host program needs ``listen`` to reach the API.
+    images to coroutine functions. In a list the first match wins, and in a dict the most specific. A host
+    program needs ``listen`` to reach the API.
+    """
+    require_programs: bool = False
+    """Whether an image without a program fails with ``ErrImagePull`` on simulated nodes, instead of being simulated."""
+    shutdown_grace_period: float | None = None
+    """The most seconds that pods with programs get when the cluster stops. If it is set, their ``preStop`` hooks
+    and grace periods apply. Otherwise, all programs are stopped at once, and killed after two seconds.
     """
     host_images: Sequence[str] = ()
     """Images whose containers use this host's file system and virtual environment instead of the image's
@@ -282,6 +289,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 "store": isinstance(self.store, (str, Etcd3Config)),
                 "listen": self.listen is not None,
                 "etcd_listen": self.etcd_listen is not None,
+                "publish": bool(self.publish),
                 "runtime": self.runtime != RUNTIMES[0],
                 "programs with a command": any(rule.command for rule in self.image_rules),
             }
@@ -314,6 +322,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _check_values(self) -> None:
         require_positive(self, "max_events", "node_monitor_period", "node_monitor_grace_period")
+        if self.shutdown_grace_period is not None:
+            require_positive(self, "shutdown_grace_period")
+        if self.require_programs and not self.programs:
+            raise ValueError("with require_programs, no pod can run unless you also pass programs")
         if self.clock is not None and not all(
             hasattr(self.clock, each) for each in ("now", "monotonic", "sleep")
         ):
@@ -406,10 +418,16 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             names = {"", *(config.node_name for config in self.node_configs())}
             if unknown := {port.node for port in parse_published_node_ports(self.publish)} - names:
                 raise ValueError(f"cannot publish a port of {min(unknown)}: the cluster has no such node")
-            if self.runtimes() == {RUNTIMES[0]}:
+            if self.runtimes() == {RUNTIMES[0]} and not self.programs:
                 raise ValueError(
-                    "simulated nodes have no ports to publish: choose a runtime with real containers, such as auto"
+                    "simulated nodes have no ports to publish: choose a runtime with real containers, such as auto, "
+                    "or give the pods programs"
                 )
+
+    @property
+    def nodes_dir(self) -> Path | None:
+        """The directory in which nodes keep their files across restarts."""
+        return None if self.data_dir is None else Path(self.data_dir).expanduser().absolute() / "nodes"
 
     @property
     def image_rules(self) -> Sequence[ImageRule]:

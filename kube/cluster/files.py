@@ -33,7 +33,7 @@ from kube.base.wire import pem
 from kube.client.errors import KubeconfigError
 from kube.client.http.identity import basic_auth_header
 from kube.client.kubeconfig import kubeconfig
-from kube.cri.programs.rules import ImageRule, parse_rules
+from kube.cri.programs.rules import ImageRule, parse_rules, sort_by_specificity
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.tracing import configuration as tracing
 
@@ -74,7 +74,8 @@ def _read_static_token_users(given: Given) -> object:
 
 def _read_image_program_rules(given: Any) -> object:
     if isinstance(given, Mapping):
-        return tuple(ImageRule(image=image, run=run) for image, run in given.items())
+        rules = {image: ImageRule(image=image, run=run) for image, run in given.items()}
+        return tuple(rules[image] for image in sort_by_specificity(rules))
     return (
         parse_rules(given, "programs")
         if isinstance(given, list | tuple)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings
 from kube.actors.network.load_balancers import NAME, LoadBalancers
@@ -11,9 +11,9 @@ from kube.actors.network.loopback_ports import (
     LoopbackPorts,
     PortError,
     ProtocolPort,
-    RealNodeNetworkAccess,
     parse_published_node_ports,
 )
+from kube.actors.network.service_listeners import LoopbackServiceNetwork
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.server import ListenError
@@ -21,9 +21,6 @@ from kube.client.interface import Transport
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.nodes import ClusterNodes
 from kube.cri.interface import RuntimeUnavailableError
-
-if TYPE_CHECKING:
-    from kube.cri.node_runtime import NodeRuntime
 
 _COMPONENT: Final = "service-controller"
 
@@ -44,7 +41,7 @@ class HostPortPublisher:
         self._system = system
         self._machines = machines
         self._by_name = nodes
-        self._nodes = RealNodeNetworkAccess(partial(_get_real_node_runtimes, nodes))
+        self._nodes = machines.programs.real_nodes
         self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.running_node_ips())
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
 
@@ -52,7 +49,7 @@ class HostPortPublisher:
         """Opens the host ports and returns the value for ``Cluster.published``. Raises ListenError or
         RuntimeUnavailableError.
         """
-        if self._config.publish and not self._has_real_nodes:
+        if self._config.publish and not self._has_real_nodes and not self._config.programs:
             why = self._machines.runtime[1] or "give one node a runtime such as oci"
             raise RuntimeUnavailableError(f"cannot publish ports, because no node has real containers: {why}")
         published = {}
@@ -63,13 +60,26 @@ class HostPortPublisher:
                     f"cannot publish a port of {node}, because that node is simulated"
                 )
             try:
-                opened = await self._ports.open_listener(
+                opened = await self._open_listener(
                     ProtocolPort(protocol, of_host), ForwardingTarget(number, ip)
                 )
             except PortError as error:
                 raise ListenError(self._ports.address, of_host, str(error.strerror)) from None
             published[f"{node}:{number}/{protocol.lower()}".removeprefix(":")] = opened
         return published
+
+    async def _open_listener(self, port: ProtocolPort, target: ForwardingTarget) -> int:
+        if self._has_real_nodes:
+            return await self._ports.open_listener(port, target)
+        network = self._machines.programs.runner.network
+        if port.protocol != "TCP" or not isinstance(network, LoopbackServiceNetwork):
+            raise RuntimeUnavailableError(
+                f"cannot publish the {port.protocol} port {target.port} of simulated nodes: use a runtime such as oci"
+            )
+        try:
+            return network.publish_node_port(target.port, port.number)
+        except OSError as error:
+            raise PortError(port, error) from None
 
     def start_load_balancers(self, transport: Transport, candidacy: LeaderElectionSettings | None) -> None:
         """Starts the load balancer controller. With a shared store it uses leader election, so that only one
@@ -86,9 +96,3 @@ class HostPortPublisher:
 
     async def aclose(self) -> None:
         await self._ports.aclose()
-
-
-def _get_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
-    from kube.actors.node.container_node import ContainerNode  # noqa: PLC0415  # lazy import: most clusters are simulated
-
-    return [node.machine for node in nodes.values() if isinstance(node, ContainerNode)]

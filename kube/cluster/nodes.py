@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kube.actors.node.failures import NodeFailureInjector
     from kube.actors.node.fake_nodes import FakeNodeManager
     from kube.actors.node.kubelet_api import KubeletApi
-    from kube.cri.programs.runner import HostProgramRunner
+    from kube.cluster.programs import ClusterPrograms
 
 T = TypeVar("T", Node, Pod)
 TransportFactory = Callable[[str, UserInfo], Transport]
@@ -71,7 +71,8 @@ class ClusterNodes:
         self._loopback = api.loopback
         self._access = api.get_url_and_ca
         self._transport = transport
-        self._programs = _create_host_program_runner(config, system, api)
+        self._api = api
+        self._programs: ClusterPrograms | None = None
         self._containers: ContainerNodeFactory | None = None
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
@@ -87,14 +88,28 @@ class ClusterNodes:
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,
             rng.fork("nodes"),
-            self._programs,
+            self.programs.runner if config.programs else None,
             self._create_node_client,
             simulation=self._config.script,
+            open_volumes=self.programs.open_volumes if config.programs else None,
+            require_programs=config.require_programs,
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
         """The labels of each Node restored from a snapshot, by node name."""
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
+
+    @property
+    def programs(self) -> "ClusterPrograms":
+        if self._programs is None:
+            from kube.cluster.programs import ClusterPrograms  # noqa: PLC0415  # lazy import: most clusters run no host programs
+
+            self._programs = ClusterPrograms(self._config, self._system, self._api, self._nodes)
+        return self._programs
+
+    async def recover_program_files(self) -> None:
+        if self._config.programs and self._config.nodes_dir is not None:
+            self.programs.recover(self._config.nodes_dir, await self._list_with_retry(Pod))
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
         from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler
@@ -271,8 +286,8 @@ class ClusterNodes:
             self._containers = ContainerNodeFactory(
                 system,
                 Path(config.image_dir).expanduser(),
-                None if config.data_dir is None else Path(config.data_dir).expanduser() / "nodes",
-                self._programs,
+                config.nodes_dir,
+                self.shared.programs,
                 registries=config.registry_settings(),
                 host_images=parse_host_images(config.host_images),
                 network=network,
@@ -306,7 +321,7 @@ class ClusterNodes:
 
     async def stop_programs(self) -> None:
         if self._programs is not None:
-            await self._programs.stop_all()
+            await self._programs.runner.stop_all(self._config.shutdown_grace_period)
 
     async def aclose(self) -> None:
         """Stops all containers, and then the host programs."""
@@ -317,17 +332,7 @@ class ClusterNodes:
                 await self._containers.aclose()
         finally:
             if self._programs is not None:
-                await self._programs.aclose()
-
-
-def _create_host_program_runner(
-    config: ClusterConfig, system: ActorSystem, api: ClusterApiServer
-) -> "HostProgramRunner | None":
-    if not config.programs:
-        return None
-    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: most clusters run no host programs
-
-    return HostProgramRunner(config.image_rules, system.clock, api.get_url_and_ca)
+                await self._programs.runner.aclose()
 
 
 def describe_container_runtime(

@@ -1,4 +1,4 @@
-"""HTTP, TCP and gRPC probes of containers.
+"""Exec, HTTP, TCP and gRPC probes of containers.
 
 Follows pkg/probe. Certificates are not verified.
 """
@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import HTTPGetAction, HTTPHeader, Probe
 from kube.apimachinery.netip import join_host_port
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cri import grpc_health
-from kube.cri.interface import RuntimeServiceError
+from kube.cri.interface import ExecTimeoutError, RuntimeService, RuntimeServiceError
 
 MAX_REDIRECTS: Final = 10
 _VERSION: Final = ".".join(KUBERNETES_GIT_VERSION.lstrip("v").split(".")[:2])
@@ -23,6 +23,18 @@ _LINUX_ECONNREFUSED: Final = 111
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Dial = Callable[[str, int], Awaitable[Streams]]
 """A function that connects to a port of a pod. It raises OSError or RuntimeServiceError."""
+
+
+async def run_exec_probe(probe: Probe, runtime: RuntimeService, container_id: str) -> tuple[bool, str]:
+    """Returns whether the command succeeded, and its output. Raises RuntimeServiceError."""
+    assert probe.exec is not None
+    seconds = probe.timeout_seconds or 1
+    try:
+        response = await runtime.exec_sync(container_id, probe.exec.command, seconds)
+    except ExecTimeoutError:
+        words = " ".join(probe.exec.command)
+        return False, f'command timed out: "{words}" timed out after {seconds}s'
+    return response.exit_code == 0, (response.stdout + response.stderr).decode(errors="replace")
 
 
 async def run_network_probe(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:

@@ -16,9 +16,10 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
-from kube.cri.programs.program import PodProgram
+from kube.cri.programs.rewriting import is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.kubelet.containers.prober import resolve_probe
+from kube.sdk.programs.program import PodProgram
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.report import format_section
 from kube.shake.programs import SubprocessProgram
@@ -99,11 +100,12 @@ class _OperatorPodProcess(SubprocessProgram):
         assert pod.launch is not None
         self._launch = pod.launch
         words = shlex.split(command) if isinstance(command, str) else [*map(str, command)]
+        variables = {name: value for name, value in pod.environment.items() if is_safe_env_var(name)}
         super().__init__(
             self._launch.command(words),
             folder,
             kubeconfig.load(pod.environment["KUBECONFIG"]),
-            {"HOSTNAME": pod.name, **pod.environment},  # some operators find their own pod by it
+            {"HOSTNAME": pod.name, **variables},  # some operators find their own pod by it
             prefix=network.build_command_prefix(folder, pod.namespace) if network else (),
         )
         self._network, self._host_port = network, pod.port

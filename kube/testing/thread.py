@@ -125,6 +125,7 @@ class KubeServer(BlockingProxy):
         self._parts.close()
 
     add_node = blocking_method(Cluster.add_node)
+    address = blocking_method(Cluster.address)
     advance = blocking_method(Cluster.advance)
     drain = blocking_method(Cluster.drain)
     fail_node = blocking_method(Cluster.fail_node)

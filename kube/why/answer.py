@@ -21,10 +21,12 @@ from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
-from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.cri.simulated.behaviour import COROUTINE_ID_PREFIX, PROGRAM_ID_PREFIX
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, simulate_command
 from kube.kubelet.container import all_containers
+from kube.kubelet.events import UNSUPPORTED_BY_PROGRAM
 from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
+from kube.kubelet.runtimes.unsupported import list_unsupported_fields
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
 from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
@@ -69,9 +71,15 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     notes: tuple[str, ...] = ()
     """Messages about objects that could not be read."""
     simulated: bool = False
-    """Whether the pod's node is simulated, which means that its containers don't really run."""
+    """Whether the pod's node is simulated and no container has a program, so that nothing really runs."""
     commands_not_run: tuple[str, ...] = ()
     """The simulated containers whose command is not interpreted, so that their exit code says nothing about it."""
+    coroutines: tuple[str, ...] = ()
+    """The containers that run as coroutines on a simulated node."""
+    host_programs: tuple[str, ...] = ()
+    """The containers that run as programs of a simulated node's host."""
+    unsupported: tuple[str, ...] = ()
+    """What the pod asks for, and its coroutines or host programs don't get."""
 
 
 class Answer(Struct, frozen=True, rename="camel"):
@@ -215,6 +223,8 @@ async def _explain_pod(
         held_back="" if made is None else made.held_back,
     )
     cells = [str(cell) for cell in POD_COLUMNS.cells(pod, now)]
+    programs = _list_containers_by_id(pod, PROGRAM_ID_PREFIX)
+    coroutines = _list_containers_by_id(pod, COROUTINE_ID_PREFIX)
     return PodAnswer(
         name=meta.name,
         namespace=meta.namespace,
@@ -226,9 +236,28 @@ async def _explain_pod(
         findings=await _redact_findings(client, pod, collect_findings(evidence)),
         decision=made,
         notes=tuple(notes),
-        simulated=evidence.node is not None and is_simulated(evidence.node),
+        simulated=evidence.node is not None and is_simulated(evidence.node) and not programs,
         commands_not_run=tuple(_iter_commands_not_run(pod)),
+        coroutines=coroutines,
+        host_programs=tuple(name for name in programs if name not in coroutines),
+        unsupported=_list_unsupported(evidence, programs, coroutines),
     )
+
+
+def _list_containers_by_id(pod: Pod, prefix: str) -> tuple[str, ...]:
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    return tuple(each.name for each in statuses if each.container_id.startswith(f"simulated://{prefix}"))
+
+
+def _list_unsupported(
+    evidence: PodEvidence, programs: tuple[str, ...], coroutines: tuple[str, ...]
+) -> tuple[str, ...]:
+    if (event := evidence.find_last_event(UNSUPPORTED_BY_PROGRAM)) is not None:
+        return tuple(event.message.split("; "))
+    if not programs or evidence.pod.status.phase != "Running":
+        return ()
+    # Events expire after an hour, but most of the list follows from the spec.
+    return tuple(list_unsupported_fields(evidence.pod, programs, coroutines))
 
 
 def _iter_commands_not_run(pod: Pod) -> Iterator[str]:

@@ -65,6 +65,12 @@ def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
     )
     if pod.simulated:
         yield from _wrap("The pod is simulated: its node runs no images.", width)
+    for name in pod.coroutines:
+        yield from _wrap(f"The container {name} is a coroutine in the cluster's process.", width)
+    for name in pod.host_programs:
+        yield from _wrap(f"The container {name} is a program on the cluster's host.", width)
+    for text in pod.unsupported:
+        yield from _wrap(f"Not supported: {text}.", width, subsequent_indent="  ")
     for name in pod.commands_not_run:
         yield from _wrap(
             f"The command of the container {name} was not run, so its state and exit code say nothing about it.",

@@ -16,7 +16,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.api.types.rbac_v1 import PolicyRule, Role, RoleBinding, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.cri.programs.program import PodProgram
+from kube.sdk.programs.program import PodProgram
 from tests.store.waiting import slept
 
 USERS = {"root": UserInfo(username="root", groups=("system:masters",)), "jane": UserInfo(username="jane")}

@@ -24,7 +24,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.client.kubeconfig import kubeconfig
-from kube.cri.programs.program import PodProgram
+from kube.sdk.programs.program import PodProgram
 from tests.apiserver.test_free_form import define_things
 from tests.conformance.rest import JSON, MERGE_PATCH, SECONDS, TABLE, Reply, Rest
 from tests.tracing.collector import Collector, collecting

@@ -12,7 +12,7 @@ from kube import Cluster, ImageRule
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.cri.programs.program import PodProgram
+from kube.sdk.programs.program import PodProgram
 
 OBJECTS = """
 apiVersion: v1

@@ -31,6 +31,8 @@ from kube.cri.network.policy_rules import Family
 from kube.cri.node_folder import NodeDirectoryRoot
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.observed import instrument_service
+from kube.cri.programs.directories import VOLUMES_DIR_NAME
+from kube.cri.programs.references import RUNTIME as PROCESS
 from kube.cri.runtimes import SIMULATED, RuntimeChoice, choose_runtime, create_node_runtime
 from kube.kubelet.config import KubeletConfig, parse_generated_node_number
 from kube.kubelet.containers.container_prober import ContainerProber
@@ -67,10 +69,6 @@ errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 _FIRST_HASHED_NUMBER: Final = 2000
 """The lowest node number that hashing a node's name can produce. The number determines the node's IP address."""
 _HASHED_NUMBER_COUNT: Final = 2000
-_VOLUMES_DIR_NAME: Final = "persistent_volumes"
-"""The name of the directory for PersistentVolume data. It can't collide with a node's directory, because node
-names can't contain an underscore.
-"""
 
 
 class ContainerNodeFactory:
@@ -182,7 +180,7 @@ class ContainerNodeFactory:
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
-                self._folder.ensure_node_dir(_VOLUMES_DIR_NAME), router.remove_directories
+                self._folder.ensure_node_dir(VOLUMES_DIR_NAME), router.remove_directories
             )
             if self._proxy is not None:
                 self._system.components.spawn(
@@ -319,13 +317,16 @@ class ContainerNode(KubeletNode):
             provisioned=self._volumes,
             extra_mounts=self.config.extra_mounts,
         )
-        hooks = HandlerRunner(machine.runtime, machine.streams, system.clock.sleep)
+        hooks = HandlerRunner(machine.runtime, machine.streams.dial, system.clock.sleep)
         services = (
             instrument_service(machine.runtime, operations.measure_call),
             instrument_service(machine.images, operations.measure_call),
             ContainerProber(machine.runtime, machine.streams),
         )
-        helper = partial(RealContainerRuntimeHelper, manager, volumes, hooks, operations, client=client)
+        programs = self.nodes.programs if machine.runtime.name == PROCESS else None
+        helper = partial(
+            RealContainerRuntimeHelper, manager, volumes, hooks, operations, client=client, programs=programs
+        )
         state = self._create_node_state(system, client, services, helper, first_range=first_range)
         disks = PodDiskStats(manager, volumes.get_volume_path)
         stats = RealNodeStatsHandler(

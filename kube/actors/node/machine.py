@@ -42,9 +42,14 @@ from kube.kubelet.simulated.unreachable import UnreachableKubelet
 
 if TYPE_CHECKING:
     from kube.cri.programs.runner import HostProgramRunner
+    from kube.kubelet.runtimes import programs as program_helper
     from kube.kubelet.simulated import resumed_pods
     from kube.kubelet.simulated.cluster_script import ClusterScript
+    from kube.kubelet.volumes import host_programs as program_volumes
+    from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 else:
+    program_helper = LazyModule("kube.kubelet.runtimes.programs")
+    program_volumes = LazyModule("kube.kubelet.volumes.host_programs")
     resumed_pods = LazyModule("kube.kubelet.simulated.resumed_pods")
 
 
@@ -60,9 +65,11 @@ class SimulatedNodes:
         client_of: Callable[[str], TypedClient] | None = None,
         *,
         simulation: "ClusterScript | None" = None,
+        open_volumes: "Callable[[], ProvisionedVolumes] | None" = None,
+        require_programs: bool = False,
     ) -> None:
         """``programs`` runs host programs for pods with matching images. ``simulation`` defines how pods and
-        images behave.
+        images behave. ``open_volumes`` returns the programs' PersistentVolumes.
 
         The optional ``client_of`` callback returns a separate API client for each node name. If it is given,
         ``client`` is used only to register the nodes.
@@ -71,6 +78,8 @@ class SimulatedNodes:
         self.client_of = client_of
         self.simulation = simulation
         self.programs = programs
+        self.open_volumes = open_volumes
+        self.require_programs = require_programs
         self.broadcaster = broadcaster
         self.chance = rng
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
@@ -208,11 +217,20 @@ class SimulatedNode(KubeletNode):
         self.runtime = runtime = SimulatedRuntime(
             clock, system.timers.call_later, nodes.chance, nodes.programs
         )
-        if nodes.programs is not None:
-            from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper  # noqa: PLC0415  # lazy import: most clusters run no host programs
-
-            helper = partial(HostProcessRuntimeHelper, nodes.programs, client, reader)
-        services = runtime, SimulatedImages(clock, nodes.chance, rules), SimulatedProbes(runtime, clock)
+        has_program = None
+        if (programs := nodes.programs) is not None:
+            directories = programs.directories
+            open_volumes = nodes.open_volumes or partial(
+                program_volumes.open_provisioned_volumes, directories
+            )
+            volumes = program_volumes.HostProgramVolumeManager(directories, open_volumes, client, reader)
+            helper = partial(program_helper.HostProcessRuntimeHelper, programs, runtime, volumes, client)
+            has_program = programs.has_rule if nodes.require_programs else None
+        services = (
+            runtime,
+            SimulatedImages(clock, nodes.chance, rules, has_program),
+            SimulatedProbes(runtime, clock),
+        )
         state = self._create_node_state(
             system,
             client,

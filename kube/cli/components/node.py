@@ -21,6 +21,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
 from kube.kubelet.config import KubeletConfig
+from kube.sdk.programs.program import PodProgram
 
 
 async def start_node(
@@ -55,7 +56,9 @@ async def start_node(
         from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
 
         connection = transport.connection
-        programs = HostProgramRunner(rules, system.clock, lambda: (connection.server, connection.ca))
+        programs = HostProgramRunner(
+            rules, system.clock, lambda: (connection.server, connection.ca), PodProgram
+        )
         stack.push_async_callback(programs.aclose)
     shared = SimulatedNodes(client, broadcaster, rng.fork("nodes"), programs)
     if config.runtime in ("", SIMULATED):

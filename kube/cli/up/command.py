@@ -143,7 +143,7 @@ GROUPS: Final = {
     "--publish",
     multiple=True,
     metavar="PORT:NODE_PORT",
-    help="Open a port of real nodes on 127.0.0.1: 8080:30080, or 5353:30053/udp. 0 picks a free port, and "
+    help="Open a port of real nodes, or a nodePort of pods with --program, on 127.0.0.1: 8080:30080, or 5353:30053/udp. 0 picks a free port, and "
     "8080:node-1:80 leads to one node only. Can be repeated.",
 )
 @click.option(

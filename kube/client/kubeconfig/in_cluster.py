@@ -22,11 +22,11 @@ def build_in_cluster_entries(environ: Mapping[str, str]) -> tuple[dict[str, Any]
     cluster = {"server": f"https://{f'[{host}]' if ':' in host else host}:{port}"}
     if (SERVICE_ACCOUNT_DIR / "ca.crt").is_file():
         cluster["certificate-authority"] = str(SERVICE_ACCOUNT_DIR / "ca.crt")
-    context = {"cluster": NAME, "user": NAME, "namespace": _pod_namespace(environ)}
+    context = {"cluster": NAME, "user": NAME, "namespace": find_pod_namespace(environ)}
     return cluster, {"tokenFile": str(token)}, context
 
 
-def _pod_namespace(environ: Mapping[str, str]) -> str:
+def find_pod_namespace(environ: Mapping[str, str]) -> str:
     """Returns ``$POD_NAMESPACE`` if it is set, and otherwise the ServiceAccount's namespace."""
     try:
         return (

@@ -134,11 +134,12 @@ def build_program_config(
         for number, mount in enumerate(config.mounts)
         if mount.container_path not in _SYSTEM_FILES
     }
-    rewrite = PortAndPathRewriter((), int, folders)
-    own = {name: rewrite(value) for name, value in config.envs if is_safe_env_var(name)}
+    rewriter = PortAndPathRewriter((), int, folders)
+    own = rewriter.rewrite_environment({name: value for name, value in config.envs if is_safe_env_var(name)})
+    arguments = rewriter.rewrite_arguments((*config.command[1:], *config.args))
     return replace(
         config,
-        command=(*rule.argv, *map(rewrite, (*config.command[1:], *config.args))) if rule.command else SCRIPT,
+        command=(*rule.argv, *arguments) if rule.command else SCRIPT,
         args=(),
         working_dir=folder,
         envs=tuple({**environment, **own, **rule.environment}.items()),

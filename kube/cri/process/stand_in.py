@@ -20,7 +20,8 @@ from kube.cri.oci.records import SandboxRecord
 from kube.cri.oci.sandbox import network_namespace
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.runner import ContainerProcessOrTask, HostProgramRunner
+from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.programs.running import ContainerProcessOrTask
 from kube.cri.relay import Streams, TCPProxy
 
 SCRIPT: Final = (
@@ -55,6 +56,7 @@ class ExternalProgramBridge:
         self._programs = programs
         self._container = container
         self._program: ContainerProcessOrTask | None = None
+        self._pod_uid = ""
         self._passages: list[TCPProxy] = []
         # Ignore task errors, which are expected when the container exits.
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
@@ -72,18 +74,21 @@ class ExternalProgramBridge:
             )
             program = await self._programs.start(rule, sandbox.config, config, lambda _: None)
             self._program = program
+            self._pod_uid = sandbox.config.uid
             self._tasks.start(self._stream_log_and_exit_code(client, program), name="log")
             self._tasks.start(self._kill_on_container_exit(client, program), name="end")
         if not sandbox.config.host_network:
             # Remove duplicates, because a port may be listed for both TCP and UDP.
             for port in dict.fromkeys(port for _, port in config.ports):
-                await self._forward_pod_port_to_host(sandbox, config.image, port)
+                await self._forward_pod_port_to_host(sandbox, rule, port)
 
-    async def _forward_pod_port_to_host(self, sandbox: SandboxRecord, image: str, port: int) -> None:
+    async def _forward_pod_port_to_host(self, sandbox: SandboxRecord, rule: ImageRule, port: int) -> None:
         """Listens in the pod's network and forwards connections to the program's port on the host."""
 
         async def connect_to_program_port() -> Streams:
-            found = await self._programs.resolve_port(image, sandbox.config.uid, port, self._program)
+            found = (
+                rule.target if rule.address else await self._programs.resolve_port(sandbox.config.uid, port)
+            )
             if found is None:
                 raise RuntimeServiceError(f"no program of the pod listens at its port {port}")
             return await asyncio.open_connection(*found)
@@ -126,3 +131,7 @@ class ExternalProgramBridge:
             await passage.aclose()
         await self.stop(0)
         await self._tasks.aclose()
+        pod = self._programs.pods.get(self._pod_uid)
+        if pod is not None and not pod.programs:
+            self._programs.remove_pod(pod.uid)
+            self._programs.directories.remove_pod(pod.uid)

@@ -25,6 +25,9 @@ def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) ->
             link = pod_folder / f"{container.name}.files" / str(number) / Path(mount.container_path).name
             link.parent.mkdir(parents=True, exist_ok=True)
             link.unlink(missing_ok=True)
-            link.symlink_to(mount.host_path)
+            try:
+                link.symlink_to(mount.host_path)
+            except OSError:  # on Windows, symlinks need a privilege
+                link.hardlink_to(mount.host_path)
             mounts[number] = replace(mount, host_path=str(link))
     return replace(container, mounts=tuple(mounts))

@@ -1,7 +1,7 @@
 """A watchdog script that kills a cluster's host programs when the cluster's process exits or is killed.
 
 The cluster's process writes lines to the script's stdin: ``+PID`` when a program starts, ``-PID`` when it
-exits, and ``/PATH`` for a directory to remove. When the cluster's process exits, stdin closes, and the script
+exits, and ``dPATH`` for a directory to remove. When the cluster's process exits, stdin closes, and the script
 kills the remaining programs and removes the directories.
 """
 
@@ -15,14 +15,14 @@ from contextlib import suppress
 def main() -> None:
     groups: dict[int, None] = {}
     folders = []
-    for line in sys.stdin:
+    for line in map(os.fsdecode, sys.stdin.buffer):
         mark, rest = line[0], line[1:].strip()
         if mark == "+":
             groups[int(rest)] = None
         elif mark == "-":
             groups.pop(int(rest), None)
-        elif mark == "/":
-            folders.append(f"/{rest}")
+        elif mark == "d":
+            folders.append(rest)
     for group in groups:
         with suppress(OSError):
             if sys.platform == "win32":

@@ -1,11 +1,12 @@
-"""The in-memory log of a container's program, and the ``PodProgram`` object for coroutines that run as containers."""
+"""The in-memory log of a container's program."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from pathlib import Path
-from typing import Final, Literal, NamedTuple
+import threading
+from collections.abc import Callable
+from typing import Final, Literal, Self
 
-from kube.cri.interface import ContainerConfig, PodSandboxConfig
+import msgspec
+
 from kube.cri.streaming import LogLine
 
 MAX_LOG_BYTES: Final = 10 * 1024 * 1024
@@ -14,6 +15,8 @@ MAX_LINE: Final = 16 * 1024
 """The maximum length of a log line. Longer lines are split, as in container runtimes."""
 _LINE_OVERHEAD_BYTES: Final = 128
 """The memory overhead per line, in bytes."""
+
+Stream = Literal["stdout", "stderr"]
 
 
 class HostProgramContainerLog:
@@ -26,6 +29,8 @@ class HostProgramContainerLog:
         self._size = 0
         self._is_complete = False
         self._changed = asyncio.Event()
+        self._loop = asyncio.get_running_loop()
+        self._thread = threading.get_ident()
 
     def available_line_range(self) -> range:
         return range(self._start, self._start + len(self._lines))
@@ -41,7 +46,7 @@ class HostProgramContainerLog:
             await self._changed.wait()
         return True
 
-    def write(self, text: bytes, stream: Literal["stdout", "stderr"] = "stdout") -> None:
+    def write(self, text: bytes, stream: Stream = "stdout") -> None:
         """Appends a line, or a partial line if ``text`` has no trailing newline."""
         for start in range(0, len(text), MAX_LINE):
             part = text[start : start + MAX_LINE]
@@ -54,68 +59,42 @@ class HostProgramContainerLog:
             self._size -= sum(len(line.text) + _LINE_OVERHEAD_BYTES for line in old)
         self._changed.set()
 
+    def write_lines(self, text: str, stream: Stream = "stdout") -> None:
+        """Appends text as ``print`` would, from any thread. Code that outlives its container can't add to the log."""
+        if self._is_complete:
+            return
+        if threading.get_ident() != self._thread:
+            self._loop.call_soon_threadsafe(self.write_lines, text, stream)
+        else:
+            for line in text.split("\n"):
+                self.write(f"{line}\n".encode(errors="backslashreplace"), stream)
+
     def mark_complete(self) -> None:
         """Marks the log as complete after the program has exited."""
         self._is_complete = True
         self._changed.set()
 
+    def encode(self) -> bytes:
+        return msgspec.msgpack.encode([(line.time, line.text, line.stream) for line in self._lines])
 
-class PodProcessLaunchHooks(NamedTuple):
-    """Callbacks for starting a pod's process outside the runtime.
-
-    For example, ``kube shake`` starts the operator under test this way.
-    """
-
-    command: Callable[[Sequence[str]], list[str]]
-    """A function that appends the container's arguments to a command. It raises RuntimeServiceError on failure."""
-    adopt: Callable[[int], None]
-    """Registers the PID of the started process, which must be a session leader."""
-    address: Callable[[int], Awaitable[tuple[str, int] | None]]
-    """Returns the host address for a pod port, or None if the process is not listening."""
+    @classmethod
+    def decode(cls, data: bytes) -> Self:
+        """Returns the complete log that ``encode`` has saved. Raises msgspec.DecodeError."""
+        log = cls(float)
+        lines = msgspec.msgpack.decode(data, type=list[tuple[float, bytes, Stream]])
+        log._lines = [LogLine(*each) for each in lines]
+        log.mark_complete()
+        return log
 
 
-class PodProgram:
-    """The object passed to a Python coroutine function that runs in place of a container. It gives access to
-    the pod's environment, ports, files and log.
-    """
-
-    def __init__(
-        self,
-        pod: PodSandboxConfig,
-        container: ContainerConfig,
-        environment: Mapping[str, str],
-        port: Callable[[int], int],
-        log: HostProgramContainerLog,
-        *,
-        launch: PodProcessLaunchHooks | None = None,
-    ) -> None:
-        self.launch = launch
-        """The callbacks for launching the pod's process. They are not part of the public API and may change."""
-        self.name = pod.name
-        """The pod's name."""
-        self.namespace = pod.namespace
-        """The pod's namespace."""
-        self.container = container.name
-        """The name of the container that the coroutine stands in for."""
-        self.args: Sequence[str] = container.args
-        """The container's `args`, without its `command`."""
-        self.environment = environment
-        """The container's environment variables, plus those needed to reach the API server."""
-        self._mounts = {mount.container_path: mount.host_path for mount in container.mounts}
-        self._port = port
-        self._log = log
-
-    def port(self, number: int) -> int:
-        """Returns the port on 127.0.0.1 to listen on for the pod's port ``number``."""
-        return self._port(number)
-
-    def path(self, path: str) -> Path:
-        """Returns the host path for a mounted path in the container. Raises KeyError if it is not mounted."""
-        for mounted, folder in self._mounts.items():
-            if path == mounted or path.startswith(f"{mounted}/"):
-                return Path(folder + path.removeprefix(mounted))
-        raise KeyError(path)
-
-    def log(self, line: str) -> None:
-        """Appends a line to the container's log, which ``kubectl logs`` shows."""
-        self._log.write(f"{line}\n".encode(errors="backslashreplace"))
+async def copy_to_log(stream: asyncio.StreamReader, log: HostProgramContainerLog, name: Stream) -> None:
+    rest = b""
+    while data := await stream.read(MAX_LINE):
+        *lines, rest = (rest + data).split(b"\n")
+        for line in lines:
+            log.write(line + b"\n", name)
+        if len(rest) >= MAX_LINE:
+            log.write(rest, name)
+            rest = b""
+    if rest:
+        log.write(rest, name)

@@ -3,8 +3,9 @@
 import os
 import re
 import shlex
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from math import inf
+from typing import Any, Final
 
 import msgspec
 
@@ -16,9 +17,6 @@ from kube.base.cache import memoize
 from kube.base.paths import expand_path
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
-
-if TYPE_CHECKING:
-    from kube.cri.programs.program import PodProgram
 
 _ADDRESS: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
 
@@ -41,8 +39,8 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """The image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any string."""
     command: Sequence[str] | str = ()
     """A host program and its arguments. The pod's arguments are appended."""
-    run: Callable[["PodProgram"], Awaitable[object]] | None = None
-    """A coroutine function in the embedding application. The container exits when it returns, and an int
+    run: Callable[[Any], Awaitable[object]] | None = None
+    """A coroutine function that takes a ``PodProgram``. The container exits when it returns, and an int
     result is the exit code.
     """
     address: str = ""
@@ -105,6 +103,21 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
         if any(matches_wildcard(rule.image, name) for name in image_name_variants(image)):
             return rule
     return None
+
+
+def sort_by_specificity(patterns: Iterable[str]) -> list[str]:
+    """Orders image patterns from the most specific to the least: ``web:v2``, ``web:v*``, ``web``, ``w*``, ``*``."""
+
+    def rank(pattern: str) -> tuple[float, ...]:
+        path, slash, last = pattern.rpartition("/")
+        name, _, tag = last.partition(":")
+        return _count_literals(f"{path}{slash}{name}"), _count_literals(tag or "*"), len(pattern)
+
+    return sorted(patterns, key=rank, reverse=True)
+
+
+def _count_literals(pattern: str) -> float:
+    return len(pattern.replace("*", "")) if "*" in pattern else inf
 
 
 def has_rule(rules: Sequence[ImageRule], image: str) -> bool:

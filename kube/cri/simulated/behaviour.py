@@ -40,6 +40,7 @@ Only a ``strict`` simulation sets it. The listed containers fail, unless they ru
 """
 PROGRAM_ID_PREFIX: Final = "program-"
 """Marks the ID of a container that runs a host program, which nothing else in the API shows."""
+COROUTINE_ID_PREFIX: Final = f"{PROGRAM_ID_PREFIX}coroutine-"
 DEFAULT_RUN_TIME: Final = 1.0
 """How many seconds a simulated container runs by default if its restartPolicy is not Always. It has to exit
 so that Jobs can complete.

@@ -2,7 +2,7 @@
 slow or fail.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import sha256
 from math import inf
 from typing import Final
@@ -32,7 +32,15 @@ as if it were garbage collected.
 class SimulatedImages:
     """An ImageService that only simulates image pulls."""
 
-    def __init__(self, clock: Clock, rng: SeededRandom, rules: Sequence[ImageScript] = ()) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        rng: SeededRandom,
+        rules: Sequence[ImageScript] = (),
+        has_program: Callable[[str], bool] | None = None,
+    ) -> None:
+        """With ``has_program``, only the images that have a program exist."""
+        self._has_program = has_program
         self._clock = clock
         self._rng = rng
         self._rules = rules
@@ -41,7 +49,7 @@ class SimulatedImages:
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
         if spec.image not in self._pulls:
-            if self._get_pull_behaviour(spec).absent:
+            if self._get_pull_behaviour(spec).absent or self._lacks_program(spec.image):
                 return None
         else:
             self._pulls.move_to_end(spec.image)
@@ -50,6 +58,10 @@ class SimulatedImages:
         return build_fake_image(spec.image)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:  # noqa: ARG002  # there is no registry
+        if self._lacks_program(spec.image):
+            raise RuntimeServiceError(
+                f'no program runs for the image "{spec.image}": correct its name, or add it to programs= of Cluster'
+            )
         behaviour = self._get_pull_behaviour(spec)
         if behaviour.delay:
             await self._clock.sleep(behaviour.delay)
@@ -59,9 +71,16 @@ class SimulatedImages:
 
     def is_pull_instant(self, spec: ImageSpec) -> bool:
         """Returns True if no annotation or rule can make the pull slow or fail."""
-        if is_nonexistent_image(spec.image) or has_pull_annotations(spec.annotations):
+        if (
+            is_nonexistent_image(spec.image)
+            or has_pull_annotations(spec.annotations)
+            or self._lacks_program(spec.image)
+        ):
             return False
         return not self._rules or find_image_pull_rule(self._rules, spec.image) is None
+
+    def _lacks_program(self, image: str) -> bool:
+        return self._has_program is not None and not self._has_program(image)
 
     def _get_pull_behaviour(self, spec: ImageSpec) -> PullBehaviour:
         """Returns the pull behaviour. Pod annotations take precedence over rules. Raises RuntimeServiceError."""

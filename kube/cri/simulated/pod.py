@@ -10,7 +10,7 @@ from kube.cri.interface import ContainerConfig, ContainerStatus, PodSandboxConfi
 from kube.cri.simulated.behaviour import ALWAYS, ContainerRunBehaviour
 
 if TYPE_CHECKING:
-    from kube.cri.programs.runner import ContainerProcessOrTask
+    from kube.cri.programs.running import ContainerProcessOrTask
 
 
 class Timer(Protocol):

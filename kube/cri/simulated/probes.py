@@ -1,7 +1,7 @@
 """The probes of simulated containers, whose results come from the pod's annotations."""
 
-import asyncio
 from collections.abc import Mapping
+from functools import partial
 
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock
@@ -43,10 +43,10 @@ class SimulatedProbes:
     async def _probe_host_program(
         self, container: SimulatedContainer, pod_ip: str, probe: Probe
     ) -> tuple[bool, str]:
-        from kube.cri.probes import Streams, run_network_probe  # noqa: PLC0415  # lazy import: most clusters run no host programs
+        from kube.cri.probes import run_exec_probe, run_network_probe  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
-        async def dial(_: str, port: int) -> Streams:
-            address = await self._runtime.port_address(container.pod.sandbox.uid, port)
-            return await asyncio.open_connection(*address)
-
-        return await run_network_probe(probe, pod_ip, dial)
+        if probe.exec is not None:
+            return await run_exec_probe(probe, self._runtime, container.status.id)
+        return await run_network_probe(
+            probe, pod_ip, partial(self._runtime.dial_pod, container.pod.sandbox.uid)
+        )

@@ -3,6 +3,7 @@
 The pod's annotations control each container (``kube.cri.simulated.behaviour``).
 """
 
+import asyncio
 from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -35,6 +36,7 @@ from kube.cri.interface import (
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
+    COROUTINE_ID_PREFIX,
     PROGRAM_ID_PREFIX,
     UNSCRIPTED,
     BehaviourError,
@@ -51,11 +53,13 @@ from kube.cri.simulated.images import full_image_name
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.processes import KILLED_EXIT_CODE, SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
+from kube.cri.streaming import ContainerLog
 
 if TYPE_CHECKING:
     from kube.cri.programs.runner import HostProgramRunner
-    from kube.cri.simulated import stats
+    from kube.cri.simulated import exec_commands, stats
 else:
+    exec_commands = LazyModule("kube.cri.simulated.exec_commands")
     stats = LazyModule("kube.cri.simulated.stats")
 
 _IDLE_IMAGE_NAMES: Final = frozenset({"pause", "agnhost"})
@@ -112,6 +116,9 @@ class SimulatedRuntime:
         self._processes.listener = None
         for container in self._containers.values():
             self._processes.mark_exited(container)
+        if self._programs is not None:
+            for uid in self._pods:
+                self._programs.remove_pod(uid)
         self._containers.clear()
         self._pods.clear()
 
@@ -187,6 +194,8 @@ class SimulatedRuntime:
             self._processes.mark_exited(container)
         for index, ip in enumerate(pod.sandbox.ips):
             self._get_ip_pool(index).release(ip)
+        if self._programs is not None:
+            self._programs.remove_pod(pod.sandbox.uid)
         pod.sandbox = replace(pod.sandbox, state=SandboxState.NOT_READY, ips=())
         pod.view = None
 
@@ -200,7 +209,7 @@ class SimulatedRuntime:
         del self._pods[pod.sandbox.uid]
         self._files.remove_by_prefix(f"{pod.sandbox.uid}/")
         if self._programs is not None:
-            self._programs.clean_up_pod(pod.sandbox.uid)
+            self._programs.directories.remove_pod(pod.sandbox.uid)
 
     def _find_pod_by_sandbox(self, sandbox_id: str) -> SimulatedPod | None:
         """Returns a sandbox's pod, or None if the sandbox was removed or replaced."""
@@ -220,9 +229,12 @@ class SimulatedRuntime:
             raise NotFoundError(f"no sandbox {sandbox_id} is ready")
         default = self._get_default_behaviour(config)
         behaviour = self._resolve_behaviour(pod, config, default)
-        is_program = self._programs is not None and self._programs.find_image_rule(config.image) is not None
+        rule = None if self._programs is None else self._programs.find_image_rule(config.image)
+        prefix = ""
+        if rule is not None:
+            prefix = PROGRAM_ID_PREFIX if rule.run is None else COROUTINE_ID_PREFIX
         status = ContainerStatus(
-            id=f"{PROGRAM_ID_PREFIX if is_program else ''}{self._rng.getrandbits(256):064x}",
+            id=f"{prefix}{self._rng.getrandbits(256):064x}",
             name=config.name,
             attempt=config.attempt,
             state=ContainerState.CREATED,
@@ -233,7 +245,7 @@ class SimulatedRuntime:
         )
         container = self._containers[status.id] = SimulatedContainer(pod, status, behaviour, default)
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
-        if is_program:
+        if rule is not None:
             container.config = config
         pod.containers.insert(0, container)
         pod.view = None
@@ -335,12 +347,24 @@ class SimulatedRuntime:
         assert rule is not None
         if rule.address:
             return False
-        container.program = await programs.start(
-            rule, pod, config, partial(self._processes.exit_and_notify, container)
-        )
+        container.program = await programs.start(rule, pod, config, partial(self._on_program_exit, container))
         if container.program.exit_code is None:
             self._processes.mark_running(container)
         return True
+
+    def _on_program_exit(self, container: SimulatedContainer, code: int) -> None:
+        assert self._programs is not None
+        assert container.program is not None
+        self._programs.directories.save_log(
+            container.pod.sandbox.uid, container.status.id, container.program.log
+        )
+        self._processes.exit_and_notify(container, code)
+
+    def find_program_log(self, container_id: str) -> ContainerLog | None:
+        """Returns the log of a container's program, which may have run before a restart."""
+        if (container := self._containers.get(container_id)) is not None:
+            return None if container.program is None else container.program.log
+        return None if self._programs is None else self._programs.directories.load_log(container_id)
 
     def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> Awaitable[None]:
         """Waits for ``seconds`` or until the container exits."""
@@ -366,6 +390,8 @@ class SimulatedRuntime:
             self._processes.mark_exited(container)
             container.pod.containers.remove(container)
             container.pod.view = None
+        if self._programs is not None:
+            self._programs.directories.remove_log(container_id)
 
     async def pod_status(self, pod_uid: str) -> PodStatus:
         pod = self._pods.get(pod_uid)
@@ -382,10 +408,12 @@ class SimulatedRuntime:
             container.status.state is ContainerState.RUNNING for container in pod.containers
         )
 
-    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ARG002, ASYNC109  # defined by CRI
-        """Reports success without output, and does not run the command."""
-        self.get_container(container_id)
-        return ExecSyncResponse()
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
+        """Interprets the simple commands of a container with a program. Any other command succeeds."""
+        config = self.get_container(container_id).config
+        if config is None:
+            return ExecSyncResponse()
+        return await exec_commands.interpret_command(tuple(cmd), config, timeout, self._clock)
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
         container = self.get_container(container_id)
@@ -416,16 +444,20 @@ class SimulatedRuntime:
         containers = [] if pod is None else pod.containers
         images = [container.status.user_specified_image for container in containers]
         if programs is not None:
-            for container, image in zip(containers, images, strict=True):
-                found = await programs.resolve_port(image, pod_uid, port, container.program)
-                if found is not None:
-                    return found
+            if (found := await programs.resolve_port(pod_uid, port)) is not None:
+                return found
             if any(container.program is not None for container in containers):
                 raise RuntimeServiceError(f"no program of the pod listens at its port {port}")
         raise RuntimeServiceError(
             f"the pod is simulated, and no program answers at its port {port}. Start one with "
             f"kube up --program '{(*images, 'IMAGE')[0]}=COMMAND', or with programs= of Cluster"
         )
+
+    async def dial_pod(
+        self, pod_uid: str, _host: str, port: int
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Connects a probe or a hook to the pod. Its ``host`` is ignored, so that pods can't reach other servers."""
+        return await asyncio.open_connection(*await self.port_address(pod_uid, port))
 
     def get_container(self, container_id: str) -> SimulatedContainer:
         """Returns a container by ID. Raises NotFoundError."""

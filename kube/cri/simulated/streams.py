@@ -27,9 +27,9 @@ class SimulatedStreams:
         self.dial = asyncio.open_connection
 
     def container_log(self, container_id: str) -> ContainerLog:
+        if (log := self._runtime.find_program_log(container_id)) is not None:
+            return log
         container = self._runtime.get_container(container_id)
-        if container.program is not None:
-            return container.program.log
         behaviour = container.behaviour
         script = scripted_log.SimulatedLogSchedule(behaviour.output)
         if behaviour.logs:

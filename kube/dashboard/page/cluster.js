@@ -116,7 +116,7 @@ function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec,
   const isStale = !isReady && ready === all && !spec.readinessGates;
   const node = known(row.Node);
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-  const simulated = containers.some(({ containerID }) => /^(simulated|kwok):/.test(containerID));
+  const simulated = containers.some(({ containerID }) => /^(simulated|kwok):(?!..program-)/.test(containerID));
   return {
     kind: "Pod",
     uid,

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from kube.cri.interface import ExecTimeoutError, RuntimeService
-from kube.cri.probes import run_network_probe
+from kube.cri.interface import RuntimeService
+from kube.cri.probes import run_exec_probe, run_network_probe
 from kube.cri.streaming import StreamingService
 
 
@@ -21,10 +21,4 @@ class ContainerProber:
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Any) -> tuple[bool, str]:  # noqa: ARG002  # used only for simulated pods
         if probe.exec is None:
             return await run_network_probe(probe, pod_ip, self._streams.dial)
-        seconds = probe.timeout_seconds or 1
-        try:
-            response = await self._runtime.exec_sync(container_id, probe.exec.command, seconds)
-        except ExecTimeoutError:
-            words = " ".join(probe.exec.command)
-            return False, f'command timed out: "{words}" timed out after {seconds}s'
-        return response.exit_code == 0, (response.stdout + response.stderr).decode(errors="replace")
+        return await run_exec_probe(probe, self._runtime, container_id)

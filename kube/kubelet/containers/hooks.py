@@ -1,4 +1,4 @@
-"""Runs the hooks of real containers: postStart and preStop.
+"""Runs the hooks of real containers and of programs: postStart and preStop.
 
 Follows pkg/kubelet/lifecycle/handlers.go.
 """
@@ -7,18 +7,17 @@ from collections.abc import Awaitable, Callable
 
 from kube.api.types.core_v1 import Container, LifecycleHandler, Pod
 from kube.cri.interface import RuntimeService, RuntimeServiceError
-from kube.cri.probes import http_get
-from kube.cri.streaming import StreamingService
+from kube.cri.probes import Dial, http_get
 from kube.kubelet import events
 from kube.kubelet.containers.prober import resolve_named_port
 
 
 class HandlerRunner:
     def __init__(
-        self, runtime: RuntimeService, streams: StreamingService, sleep: Callable[[float], Awaitable[None]]
+        self, runtime: RuntimeService, dial: Dial, sleep: Callable[[float], Awaitable[None]]
     ) -> None:
         self._runtime = runtime
-        self._streams = streams
+        self._dial = dial
         self._sleep = sleep
 
     async def run(
@@ -33,7 +32,7 @@ class HandlerRunner:
         elif handler.http_get is not None:
             action = resolve_named_port(handler.http_get, container)
             try:
-                await http_get(action, pod_ip, self._streams.dial, "lifecycle")
+                await http_get(action, pod_ip, self._dial, "lifecycle")
             except (OSError, ValueError, RuntimeServiceError) as error:
                 return f"HTTP lifecycle hook ({action.path}) {who} - error: {error}"
         elif handler.exec is not None:

@@ -5,7 +5,7 @@ Semantics: pkg/kubelet/envvars, and ``getServiceEnvVarMap`` of pkg/kubelet/kubel
 
 from collections.abc import Iterable
 
-from kube.api.types.core_v1 import Service
+from kube.api.types.core_v1 import Service, ServicePort
 from kube.apimachinery.netip import join_host_port
 
 MASTER = ("default", "kubernetes")
@@ -27,7 +27,8 @@ def build_service_env_vars(services: Iterable[Service], namespace: str, *, links
             chosen[meta.name] = service
     variables: dict[str, str] = {}
     for service in chosen.values():
-        variables |= _env_vars_for_service(service)
+        addresses = [(port, service.spec.cluster_ip, port.port) for port in service.spec.ports]
+        variables |= build_env_vars_for_service(service.metadata.name, addresses)
     return variables
 
 
@@ -35,17 +36,20 @@ def _to_env_var_name(name: str) -> str:
     return name.replace("-", "_").upper()
 
 
-def _env_vars_for_service(service: Service) -> dict[str, str]:
-    name, ip = _to_env_var_name(service.metadata.name), service.spec.cluster_ip
-    found = {f"{name}_SERVICE_HOST": ip}
-    for index, port in enumerate(service.spec.ports):
-        protocol, number = port.protocol or "TCP", str(port.port)
-        url = f"{protocol.lower()}://{join_host_port(ip, port.port)}"
+def build_env_vars_for_service(
+    service: str, addresses: Iterable[tuple[ServicePort, str, int]]
+) -> dict[str, str]:
+    """``addresses`` has each port of the Service, with the IP and the port number at which pods reach it."""
+    name = _to_env_var_name(service)
+    found: dict[str, str] = {}
+    for index, (port, ip, reached_at) in enumerate(addresses):
+        protocol, number = port.protocol or "TCP", str(reached_at)
+        url = f"{protocol.lower()}://{join_host_port(ip, reached_at)}"
         if not index:
-            found |= {f"{name}_SERVICE_PORT": number, f"{name}_PORT": url}
+            found |= {f"{name}_SERVICE_HOST": ip, f"{name}_SERVICE_PORT": number, f"{name}_PORT": url}
         if port.name:
             found[f"{name}_SERVICE_PORT_{_to_env_var_name(port.name)}"] = number
-        prefix = f"{name}_PORT_{number}_{protocol.upper()}"
+        prefix = f"{name}_PORT_{port.port}_{protocol.upper()}"
         found |= {
             prefix: url,
             f"{prefix}_PROTO": protocol.lower(),

@@ -4,6 +4,7 @@ Semantics: ``getTerminationMessage`` and ``readLastStringFromContainerLogs`` of 
 """
 
 from collections import deque
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -33,8 +34,11 @@ def read_termination_message(path: Path, policy: str, status: ContainerStatus) -
             lines = deque(file, MAX_LOG_LINES)
     except OSError as error:
         return f"Error on reading termination message from logs: {error.strerror}"
-    text = b"".join([_parse_log_line(line) for line in lines])
-    return text[-MAX_LOG_BYTES:].decode(errors="replace")
+    return format_log_tail(map(_parse_log_line, lines))
+
+
+def format_log_tail(lines: Iterable[bytes]) -> str:
+    return b"".join(lines)[-MAX_LOG_BYTES:].decode(errors="replace")
 
 
 def _parse_log_line(line: bytes) -> bytes:

@@ -164,7 +164,11 @@ class RuntimeHelper:
         return seconds
 
     async def probe(
-        self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
+        self,
+        container_id: str,
+        prober: ProbeState,
+        run: Callable[[], Coroutine[Any, Any, bool]],
+        background: BackgroundRunner,
     ) -> None:
         """Runs a probe, either inline or in the background. The ``run`` callback performs the probe, records
         the result and returns whether it succeeded.

@@ -134,7 +134,7 @@ class ProbeManager:
             for prober in probes.active_probers():
                 if prober.due <= now and not prober.running:
                     await self._node.helper.probe(
-                        prober, partial(self._run_probe, target, prober), background
+                        target.id, prober, partial(self._run_probe, target, prober), background
                     )
             if probes.has_passed_startup_probe is started:
                 break

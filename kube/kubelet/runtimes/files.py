@@ -1,20 +1,27 @@
-"""Builds environment variables and volume contents from API objects. Used for real containers, and for
-simulated containers that run a program on the host.
+"""What real containers have in common with simulated containers that run a program on the host: environment
+variables, volumes, hooks and probes.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
 
-from collections.abc import Mapping
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from contextlib import suppress
 from functools import partial
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod
-from kube.cri.interface import ContainerConfig, PodStatus
+from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, PodStatus
 from kube.kubelet import events
+from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.containers.environment import expand_variables_in_all, make_environment_variables
+from kube.kubelet.containers.hooks import HandlerRunner
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
@@ -22,7 +29,7 @@ from kube.kubelet.volumes.manager import VolumeManager
 V = TypeVar("V", bound=VolumeManager)
 
 
-class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
+class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
     def __init__(self, node: NodeState, volumes: V) -> None:
         super().__init__(node.runtime, node.images, node.script, node.clock)
         self._node = node
@@ -40,6 +47,52 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, Generic[V]):
 
     async def remove(self, pod: Pod) -> None:
         self._volumes.forget_pod(pod.metadata.uid)
+
+    @abstractmethod
+    def _find_hook_runner(self, pod: Pod, container_id: str, /) -> HandlerRunner | None:
+        """Returns None if the container is only simulated."""
+
+    def post_start(
+        self, pod: Pod, container: Container, container_id: str, status: PodStatus
+    ) -> Callable[[], Awaitable[str]] | None:
+        hook = None if container.lifecycle is None else container.lifecycle.post_start
+        hooks = self._find_hook_runner(pod, container_id)
+        if hook is None or hooks is None:
+            return None
+        return partial(hooks.run, hook, pod, container, container_id, self._node.pod_ip(status))
+
+    async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:
+        hooks = self._find_hook_runner(pod, known.id)
+        if hooks is None:
+            return await super().pre_stop(pod, status, known, grace)
+        container = next((each for each in all_containers(pod.spec) if each.name == known.name), None)
+        hook = None if container is None or container.lifecycle is None else container.lifecycle.pre_stop
+        if container is None or hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
+            return 0.0
+        node, began = self._node, self._node.clock.monotonic()
+        with suppress(TimeoutError):  # running out of grace period is not a hook failure
+            async with asyncio.timeout(grace):
+                if await hooks.run(hook, pod, container, known.id, node.pod_ip(status)):
+                    reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
+                    node.record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
+        return node.clock.monotonic() - began
+
+    async def probe(
+        self,
+        container_id: str,  # noqa: ARG002  # a subclass needs it
+        prober: ProbeState,
+        run: Callable[[], Coroutine[Any, Any, bool]],
+        background: BackgroundRunner,
+    ) -> None:
+        """Runs the probe in the background, because real probes can be slow."""
+
+        async def run_timed_probe() -> None:
+            began = self._node.clock.monotonic()
+            if await run():
+                prober.record_duration(self._node.clock.monotonic() - began)
+
+        prober.running = True
+        background(run_timed_probe(), f"{prober.kind} probe")
 
     async def _resolve_env_command_and_mounts(
         self,

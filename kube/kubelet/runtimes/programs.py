@@ -1,40 +1,194 @@
 """The runtime helper for simulated nodes on which some containers run a real program on the host."""
 
-from kube.api.types.core_v1 import Container, Pod
+from collections.abc import Callable, Collection, Coroutine, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
-from kube.cri.interface import ContainerConfig, PodStatus
+from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.programs.running import ProgramPod
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.cri.simulated.runtime import SimulatedRuntime
+from kube.kubelet.container import all_containers
+from kube.kubelet.containers.hooks import HandlerRunner
+from kube.kubelet.containers.network import kernel_hostname
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
+from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.pods.container_stop import ContainerStopper
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
-from kube.kubelet.volumes.manager import HostProgramVolumeManager, InMemoryVolumeStorage
+from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
+from kube.kubelet.volumes.host_programs import HostProgramVolumeManager
+
+MAX_SERVICE_LINKS: Final = 50
+"""Coroutines in a namespace with more Services get no variables for them, because each needs a listener."""
 
 
 class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeManager]):
     def __init__(
         self,
         programs: HostProgramRunner,
+        runtime: SimulatedRuntime,
+        volumes: HostProgramVolumeManager,
         client: TypedClient,
-        reader: ReferencedObjectReader,
         node: NodeState,
     ) -> None:
-        super().__init__(
-            node,
-            HostProgramVolumeManager(
-                programs.ensure_pod_dir, InMemoryVolumeStorage(programs.pod_tmpfs_dir), client, reader
-            ),
-        )
+        super().__init__(node, volumes)
         self._programs = programs
+        self._simulated = runtime
+        self._client = client
+        self._unsupported = UnsupportedFieldReporter(programs, node, has_containers=False)
+
+    # Pods
+
+    async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
+        if not any(self._programs.has_rule(each.image) for each in all_containers(pod.spec)):
+            return await super().run_sandbox(pod, attempt)
+        await self._volumes.set_up_all_volumes(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
+        await super().run_sandbox(pod, attempt)
+        return None  # the programs need the pod's IPs
+
+    def _ensure_program_pod(self, pod: Pod, ips: tuple[str, ...]) -> ProgramPod:
+        uid = pod.metadata.uid
+        if uid not in self._programs.pods:
+            stop = partial(self._stop_gracefully, pod)
+            self._programs.add_pod(ProgramPod(uid, pod.metadata.namespace, pod, ips, stop_gracefully=stop))
+        return self._programs.pods[uid]
+
+    async def _stop_gracefully(self, pod: Pod, max_seconds: float) -> None:
+        seconds = min(pod.spec.termination_grace_period_seconds or 0, max_seconds)
+        await ContainerStopper(self._node).stop_all(
+            pod, await self._runtime.pod_status(pod.metadata.uid), seconds
+        )
+
+    async def remove(self, pod: Pod) -> None:
+        await super().remove(pod)
+        self._unsupported.forget_pod(pod.metadata.uid)
+        self._programs.directories.remove_pod(
+            pod.metadata.uid
+        )  # after a restart, it has files but no sandbox
+
+    # Containers
 
     async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         config = await super().add_env_mounts_and_limits(config, container, pod, status)
-        if self._programs.find_image_rule(container.image) is None:
+        rule = self._programs.find_image_rule(container.image)
+        if rule is None:
             return config
-        defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes also set HOSTNAME
+        facts = self._downward_api_inputs(pod, status)
+        program_pod = self._ensure_program_pod(pod, facts.pod_ips)
+        if rule.address:
+            program_pod.target = rule.target
+        gaps = await self._list_cluster_gaps(pod)
+        services = await self._list_linked_services(pod)
+        if not rule.command and len(services) > MAX_SERVICE_LINKS:
+            services = ()
+            gaps.append(
+                f"there are no variables for Services, because the namespace has more than {MAX_SERVICE_LINKS}: "
+                "call pod.address, and set enableServiceLinks to false"
+            )
         config = await self._resolve_env_command_and_mounts(
-            config, container, self._downward_api_inputs(pod, status), defaults=defaults, services={}
+            config,
+            container,
+            facts,
+            defaults={"HOSTNAME": kernel_hostname(pod, self._node.config.cluster_domain)},
+            services=self._build_service_env_vars(program_pod, services),
         )
-        return symlink_renamed_file_mounts(config, self._programs.ensure_pod_dir(pod.metadata.uid))
+        await self._unsupported.report(pod, gaps)
+        config = symlink_renamed_file_mounts(
+            config, self._programs.directories.ensure_pod_dir(pod.metadata.uid)
+        )
+        message = self._termination_message_path(pod, container.name, config.attempt)
+        return replace(
+            config, mounts=(*config.mounts, Mount(container.termination_message_path, str(message)))
+        )
+
+    async def _list_cluster_gaps(self, pod: Pod) -> list[str]:
+        volumes = sorted(self._volumes.substituted.get(pod.metadata.uid, ()))
+        return [
+            *await self._programs.network.list_unsupported(pod),
+            *(
+                f"a directory of the cluster replaces the storage of the PersistentVolume {name}"
+                for name in volumes
+            ),
+        ]
+
+    async def _list_linked_services(self, pod: Pod) -> Sequence[Service]:
+        if pod.spec.enable_service_links is False:
+            return ()
+        return [
+            each
+            for each in await self._client.list(Service, namespace=pod.metadata.namespace)
+            if each.spec.cluster_ip not in ("", "None")
+            and (each.metadata.namespace, each.metadata.name) != MASTER
+        ]
+
+    def _build_service_env_vars(self, pod: ProgramPod, services: Sequence[Service]) -> dict[str, str]:
+        variables: dict[str, str] = {}
+        for service in services:
+            addresses = [
+                (port, *address)
+                for port in service.spec.ports
+                if port.protocol == "TCP"
+                and (address := self._programs.network.link_service(pod, service, port.port))
+            ]
+            variables |= build_env_vars_for_service(service.metadata.name, addresses)
+        return variables
+
+    def _find_hook_runner(self, pod: Pod, container_id: str) -> HandlerRunner | None:
+        if not container_id.startswith(PROGRAM_ID_PREFIX):
+            return None
+        return HandlerRunner(
+            self._runtime, partial(self._simulated.dial_pod, pod.metadata.uid), self._clock.sleep
+        )
+
+    async def probe(
+        self,
+        container_id: str,
+        prober: ProbeState,
+        run: Callable[[], Coroutine[Any, Any, bool]],
+        background: BackgroundRunner,
+    ) -> None:
+        if container_id.startswith(PROGRAM_ID_PREFIX):
+            await super().probe(container_id, prober, run, background)
+        else:
+            await run()
+
+    # The status
+
+    def add_kubelet_fields_to_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+        containers = list(status.containers)
+        for index, each in enumerate(containers):
+            if each.state is ContainerState.EXITED and each.id.startswith(PROGRAM_ID_PREFIX):
+                containers[index] = replace(
+                    each, message=self._read_termination_message(pod, each) or each.message
+                )
+            elif each.id in hooked:
+                containers[index] = replace(each, state=ContainerState.CREATED)
+        return replace(status, containers=tuple(containers))
+
+    def _read_termination_message(self, pod: Pod, status: ContainerStatus) -> str:
+        policy = next(
+            each.termination_message_policy for each in all_containers(pod.spec) if each.name == status.name
+        )
+        path = self._termination_message_path(pod, status.name, status.attempt)
+        message = read_termination_message(path, policy, status)
+        log = self._simulated.find_program_log(status.id)
+        if message or policy != "FallbackToLogsOnError" or not status.exit_code or log is None:
+            return message
+        return format_log_tail(
+            log.read_line(number).text for number in log.available_line_range()[-MAX_LOG_LINES:]
+        )
+
+    def _termination_message_path(self, pod: Pod, container: str, attempt: int) -> Path:
+        return self._programs.directories.ensure_pod_dir(pod.metadata.uid) / f"{container}.{attempt}.message"

@@ -3,12 +3,9 @@
 Semantics: pkg/kubelet/kuberuntime.
 """
 
-import asyncio
-from collections.abc import Awaitable, Callable, Collection, Coroutine
-from contextlib import AbstractContextManager, suppress
-from functools import partial
+from collections.abc import Collection
+from contextlib import AbstractContextManager
 from math import inf
-from typing import Any
 
 from msgspec.structs import replace
 
@@ -20,17 +17,15 @@ from kube.cri.interface import (
     NO_STATUS,
     ContainerConfig,
     ContainerState,
-    ContainerStatus,
     Image,
     ImageSpec,
     PodSandboxConfig,
     PodStatus,
 )
+from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet import events
-from kube.kubelet.container import all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
-from kube.kubelet.containers.prober import ProbeState
-from kube.kubelet.host import BackgroundRunner, PodWorkerHost
+from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.eviction_manager import EvictionManager
 from kube.kubelet.node.image_collection import ImageGCManager
@@ -39,6 +34,7 @@ from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
+from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.volumes.expansion import LocalVolumeExpander
 from kube.kubelet.volumes.manager import OnDiskVolumeManager
 
@@ -53,8 +49,13 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         node: NodeState,
         *,
         client: TypedClient,
+        programs: HostProgramRunner | None = None,
     ) -> None:
+        """``programs`` is given if the runtime replaces images with programs."""
         super().__init__(node, volumes)
+        self._unsupported = (
+            None if programs is None else UnsupportedFieldReporter(programs, node, has_containers=True)
+        )
         self._manager = manager
         self._hooks = hooks
         self._expander = LocalVolumeExpander(client, node)
@@ -115,6 +116,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
     async def remove(self, pod: Pod) -> None:
         await self._manager.remove(pod)
         self._expander.forget_pod(pod.metadata.uid)
+        if self._unsupported is not None:
+            self._unsupported.forget_pod(pod.metadata.uid)
         await super().remove(pod)
 
     # Containers
@@ -140,6 +143,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         config = replace(
             config, devices=await self._volumes.set_up_block_devices(container, facts, self._node.objects)
         )
+        if self._unsupported is not None:
+            await self._unsupported.report(pod)
         image = await self._images.image_status(ImageSpec(container.image))
         ips = status.sandbox.ips if status.sandbox is not None else ()
         return self._manager.build_container_config(
@@ -158,39 +163,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         with self._metrics.count_start_failures(config.annotations[CONTAINER_TYPE], "RunContainerError"):
             await self._runtime.start_container(container_id)
 
-    def post_start(
-        self, pod: Pod, container: Container, container_id: str, status: PodStatus
-    ) -> Callable[[], Awaitable[str]] | None:
-        hook = None if container.lifecycle is None else container.lifecycle.post_start
-        if hook is None:
-            return None
-        return partial(self._hooks.run, hook, pod, container, container_id, self._node.pod_ip(status))
-
-    async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:
-        container = next((each for each in all_containers(pod.spec) if each.name == known.name), None)
-        hook = None if container is None or container.lifecycle is None else container.lifecycle.pre_stop
-        if container is None or hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
-            return 0.0
-        node, began = self._node, self._node.clock.monotonic()
-        with suppress(TimeoutError):  # running out of grace period is not a hook failure
-            async with asyncio.timeout(grace):
-                if await self._hooks.run(hook, pod, container, known.id, node.pod_ip(status)):
-                    reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
-                    node.record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
-        return node.clock.monotonic() - began
-
-    async def probe(
-        self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
-    ) -> None:
-        """Runs the probe in the background, because real probes can be slow."""
-
-        async def run_timed_probe() -> None:
-            began = self._node.clock.monotonic()
-            if await run():
-                prober.record_duration(self._node.clock.monotonic() - began)
-
-        prober.running = True
-        background(run_timed_probe(), f"{prober.kind} probe")
+    def _find_hook_runner(self, _pod: Pod, _container_id: str) -> HandlerRunner:
+        return self._hooks
 
     # Metrics
 

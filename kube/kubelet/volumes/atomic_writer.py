@@ -5,6 +5,7 @@ symlink points to. The names that containers use are symlinks into ``..data``, s
 changes all files.
 """
 
+import errno
 import os
 import posixpath
 import shutil
@@ -49,6 +50,8 @@ def write_files(
     old = target / link.readlink() if link.is_symlink() else None
     if old is None:
         target.chmod(_DIRECTORY_MODE)
+        if not _can_swap_symlinks(target):
+            return _replace_files(target, files)
     is_changed = old is None or _read_existing_files(old) != {path: file.data for path, file in files.items()}
     if is_changed:
         _swap_data_directory(target, files, now, finish)
@@ -77,6 +80,34 @@ def make_directories(base: Path, path: str) -> None:
             base.chmod(_DIRECTORY_MODE)
 
 
+def _can_swap_symlinks(target: Path) -> bool:
+    if os.name == "nt":  # even with the privilege to create one, a symlink to a directory can't be replaced
+        return False
+    link = target / _NEW_DATA_SYMLINK_NAME
+    link.unlink(missing_ok=True)
+    try:
+        link.symlink_to(DATA_SYMLINK_NAME)
+    except OSError as error:
+        if error.errno in (errno.EPERM, errno.EINVAL, errno.ENOTSUP):
+            return False
+        raise
+    link.unlink()
+    return True
+
+
+def _replace_files(target: Path, files: Files) -> bool:
+    """Replaces one file at a time. The files stay writable, because Windows can't remove read-only files."""
+    before = _read_existing_files(target)
+    for name in before.keys() - files.keys():
+        (target / name).unlink()
+    for name, file in files.items():
+        if before.get(name) != file.data:
+            make_directories(target, posixpath.dirname(name))
+            _write_file(target / _NEW_DATA_SYMLINK_NAME, FileProjection(file.data, file.mode | 0o200))
+            (target / _NEW_DATA_SYMLINK_NAME).replace(target / name)
+    return before != {name: file.data for name, file in files.items()}
+
+
 def _swap_data_directory(target: Path, files: Files, now: float, finish: Callable[[Path], None]) -> None:
     moment = datetime.fromtimestamp(now, UTC).strftime("..%Y_%m_%d_%H_%M_%S.")
     new = Path(mkdtemp(prefix=moment, dir=target))
@@ -96,7 +127,7 @@ def _swap_data_directory(target: Path, files: Files, now: float, finish: Callabl
 
 def _normalize_path(path: str) -> str:
     cleaned = posixpath.normpath(path)
-    if cleaned == "." or cleaned.startswith(("/", "..")) or ".." in path.split("/"):
+    if cleaned == "." or cleaned.startswith(("/", "..")) or ".." in Path(path).parts or Path(path).anchor:
         raise ValueError(f"invalid path: must stay inside of the volume: {path}")
     if len(path.encode()) > _MAX_PATH:
         raise ValueError(f"invalid path: must be less than or equal to {_MAX_PATH} characters")
@@ -106,7 +137,9 @@ def _normalize_path(path: str) -> str:
 
 
 def _read_existing_files(folder: Path) -> dict[str, bytes]:
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {
+        path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()
+    }
 
 
 def _write_file(path: Path, file: FileProjection) -> None:

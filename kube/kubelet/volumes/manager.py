@@ -90,7 +90,7 @@ class VolumeManager(ABC):
         """
 
     @abstractmethod
-    async def _prepare_sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
+    async def _prepare_sub_path(self, source: MountSource, part: str, place: Path, /) -> Path:
         """Returns the path to mount for the subPath ``part`` of a volume. If an implementation needs a bind
         mount, it may create it at ``place``, which is in the pod's directory.
         """
@@ -103,9 +103,13 @@ class VolumeManager(ABC):
     def _get_fs_group(self, pod: Pod, /) -> int | None:
         """Returns the GID that owns the pod's files, if any."""
 
-    @abstractmethod
-    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
-        """Returns the mount source for a projected volume's directory."""
+    async def set_up_all_volumes(self, facts: PodRuntimeInfo, objects: PodDependencyWatcher) -> None:
+        """Sets up the volumes of all containers, because no container may start while any volume is missing.
+        Raises VolumeError.
+        """
+        for volume in facts.pod.spec.volumes:
+            if references.is_volume_mounted(facts.pod, volume.name):
+                await self._ensure_volume(volume.name, facts, objects)
 
     async def set_up_container_mounts(
         self,
@@ -182,7 +186,7 @@ class VolumeManager(ABC):
         host = source.path
         if part:
             own = self._pod_directory(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
-            host = await self._prepare_sub_path(host, part, own)
+            host = await self._prepare_sub_path(source, part, own)
         return Mount(
             path,
             str(host),
@@ -239,7 +243,7 @@ class VolumeManager(ABC):
         await self._write_projected_volume(volume, mounted, objects)
         if path != on_disk:
             shutil.rmtree(on_disk, ignore_errors=True)  # older versions kept this in-memory volume on disk
-        return self._projected_volume_mount_source(path)
+        return MountSource(path, read_only=True)
 
     def _volume_directory(self, volume: Volume, mounted: _PodVolumes) -> Path:
         """Returns the directory, inside the node, of a volume that is deleted with its pod."""
@@ -283,33 +287,6 @@ class VolumeManager(ABC):
         mounted.renew_at[volume.name] = now + (expires - now) * TOKEN_RENEWAL_FRACTION
 
 
-class HostProgramVolumeManager(VolumeManager):
-    """The volume manager for containers that run as host processes and so can't use mounts. A PVC becomes an
-    empty directory that is deleted with its pod.
-    """
-
-    async def _set_up_non_projected_volume(
-        self, volume: Volume, _facts: PodRuntimeInfo, folder: Path
-    ) -> MountSource | None:
-        if volume.empty_dir is None and volume.persistent_volume_claim is None:
-            return None
-        folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
-        return MountSource(folder)
-
-    async def _prepare_sub_path(self, volume: Path, part: str, _place: Path) -> Path:
-        return volume / part
-
-    async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
-        with (volume / part).open("rb") as file:
-            return file.read(size)
-
-    def _get_fs_group(self, _pod: Pod) -> None:
-        return None
-
-    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
-        return MountSource(folder)
-
-
 class OnDiskVolumeManager(VolumeManager):
     """The volume manager for real containers. ``run`` executes the mount commands in the node's namespaces."""
 
@@ -346,8 +323,9 @@ class OnDiskVolumeManager(VolumeManager):
         )
         return await registry.set_up_volume(volume, context)
 
-    async def _prepare_sub_path(self, volume: Path, part: str, place: Path) -> Path:
-        return await sub_paths.bind_mount_sub_path(volume, part, place, self._run)
+    async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:
+        assert source.path is not None
+        return await sub_paths.bind_mount_sub_path(source.path, part, place, self._run)
 
     async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
         return await sub_paths.read_sub_path(volume, part, size, self._run)
@@ -355,17 +333,6 @@ class OnDiskVolumeManager(VolumeManager):
     def _get_fs_group(self, pod: Pod) -> int | None:
         context = pod.spec.security_context
         return None if context is None else context.fs_group
-
-    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
-        return MountSource(folder, read_only=True)
-
-    async def set_up_all_volumes(self, facts: PodRuntimeInfo, objects: PodDependencyWatcher) -> None:
-        """Sets up the volumes of all containers, because no container may start while any volume is missing.
-        Raises VolumeError.
-        """
-        for volume in facts.pod.spec.volumes:
-            if references.is_volume_mounted(facts.pod, volume.name):
-                await self._ensure_volume(volume.name, facts, objects)
 
     async def set_up_block_devices(
         self, container: Container, facts: PodRuntimeInfo, objects: PodDependencyWatcher

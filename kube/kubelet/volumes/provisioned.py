@@ -58,7 +58,7 @@ class ProvisionedVolumes:
             await self._remove(self.find_legacy_directory(name) or self.folder / name)
 
     def list_orphaned_directories(self, names: Collection[str]) -> list[str]:
-        return sorted(each.name for each in self.folder.glob("*") if each.name not in names)
+        return sorted(each.name for each in self.folder.glob("pvc-*") if each.name not in names)
 
 
 def provisioned_directory_name(volume: PersistentVolume) -> str:

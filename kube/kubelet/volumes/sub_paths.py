@@ -67,7 +67,7 @@ def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
         raise ValueError(f"missing value for {', '.join(missing)}")
     path = mount.sub_path or expand_variables(mount.sub_path_expr, variables)
     shown = path.encode(errors="replace").decode()  # a Secret may have bytes that are not UTF-8
-    if Path(path).is_absolute():
+    if Path(path).anchor:
         raise ValueError(f"error SubPath `{shown}` must not be an absolute path")
     if ".." in Path(path).parts:
         raise ValueError(f"unable to provision SubPath `{shown}`: must not contain '..'")

@@ -3,7 +3,17 @@
 import pytest
 
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
-from kube.cri.programs.rules import ImageRule, find_image_rule, parse_rule_shorthand, parse_rules
+from kube.cri.programs.rules import (
+    ImageRule,
+    find_image_rule,
+    parse_rule_shorthand,
+    parse_rules,
+    sort_by_specificity,
+)
+
+REWRITER = PortAndPathRewriter(
+    [8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"}
+)
 
 
 @pytest.mark.parametrize(
@@ -53,6 +63,11 @@ def test_mistakes_in_a_file(data):
         ("--bind=0.0.0.0:8443", "--bind=0.0.0.0:18443"),
         ("http://localhost:8443/x", "http://localhost:18443/x"),
         ("http://other:8443/x", "http://other:8443/x"),
+        ("--size=8443", "--size=8443"),
+        ("--securePort=8443", "--securePort=18443"),
+        ("serve --limit 8443 -p 8443", "serve --limit 8443 -p 18443"),
+        ("http://other/items/8443", "http://other/items/8443"),
+        ("cat /tls/a", "cat /host/tls/a"),
         ("--size=84430", "--size=84430"),
         ("--cert=/tls/tls.crt", "--cert=/host/tls/tls.crt"),
         ("/tls", "/host/tls"),
@@ -62,20 +77,66 @@ def test_mistakes_in_a_file(data):
     ],
 )
 def test_arguments_on_the_host(argument, expected):
-    rewrite = PortAndPathRewriter(
-        [8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"}
-    )
-    assert rewrite(argument) == expected
-    assert [rewrite.rewrite_env_name(name) for name in ("SERVE_8443", "SERVE_80", "A_B")] == [
-        "SERVE_18443",
-        "SERVE_80",
-        "A_B",
-    ]
+    assert REWRITER.rewrite_arguments([argument]) == [expected]
+
+
+def test_a_separate_value_is_a_port_only_after_an_option_for_ports():
+    arguments = ["--port", "8443", "--batch-size", "8443"]
+    assert REWRITER.rewrite_arguments(arguments) == ["--port", "18443", "--batch-size", "8443"]
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        ({"PORT": "8443"}, {"PORT": "18443"}),
+        ({"PGPORT": "8443"}, {"PGPORT": "18443"}),
+        ({"WEB_PORT": "8443", "WEB_HOST": "0.0.0.0"}, {"WEB_PORT": "18443", "WEB_HOST": "0.0.0.0"}),
+        ({"ANYTHING": ":8443"}, {"ANYTHING": ":18443"}),
+        ({"FLAGS": "--port 8443 --cert /tls/a"}, {"FLAGS": "--port 18443 --cert /host/tls/a"}),
+        ({"SERVE_8443": "a", "SERVE_80": "b"}, {"SERVE_18443": "a", "SERVE_80": "b"}),
+        ({"CERT": "/tls/a"}, {"CERT": "/host/tls/a"}),
+        ({"DB": "sqlite:////tls/a"}, {"DB": "sqlite:////host/tls/a"}),
+    ],
+)
+def test_variables_with_the_pods_own_ports_and_paths_are_rewritten(given, expected):
+    assert REWRITER.rewrite_environment(given) == expected
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"BATCH_SIZE": "8443"},
+        {"REPORT_LIMIT": "8443", "MAX_IMPORTS": "8443", "HTTP_TIMEOUT": "8443"},
+        {"DB_PORT": "8443", "DB_HOST": "db"},
+        {"ERROR_8443": "a"},
+        {"GREETING": "over 8443 files are in /tls today"},
+        {"API_PREFIX": "/tls"},
+    ],
+)
+def test_other_variables_keep_their_values(given):
+    assert REWRITER.rewrite_environment(given) == given
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_patterns_are_ordered_by_specificity(step):
+    ordered = ["web:v2", "web:v*", "web", "docker.io/library/*", "w*", "*:v2", "*"]
+    assert sort_by_specificity(ordered[::step]) == ordered
 
 
 @pytest.mark.parametrize(
     ("variable", "safe"),
-    [("GREETING", True), ("PORT", True), ("LD_PRELOAD", False), ("PYTHONPATH", False), ("PATH", False)],
+    [
+        ("GREETING", True),
+        ("PORT", True),
+        ("LD_PRELOAD", False),
+        ("PYTHONPATH", False),
+        ("PATH", False),
+        ("NODE_NAME", True),
+        ("GITHUB_TOKEN", True),
+        ("NODE_OPTIONS", False),
+        ("GIT_SSH", False),
+        ("NODE_API_SERVICE_HOST", True),
+    ],
 )
 def test_variables_that_pods_may_set(variable, safe):
     assert is_safe_env_var(variable) is safe

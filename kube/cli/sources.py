@@ -1,0 +1,37 @@
+"""Imports a user's Python file or module."""
+
+import sys
+import traceback
+from importlib import import_module
+from importlib.machinery import SourceFileLoader
+from pathlib import Path
+from types import ModuleType
+
+import click
+
+
+def import_source(place: str) -> ModuleType:
+    path = Path(place).expanduser()
+    is_file = path.suffix == ".py" or path.is_file() or not all(map(str.isidentifier, place.split(".")))
+    if is_file and not path.is_file():
+        raise click.ClickException(f"{place} is not a file: pass a Python file, or a module such as shop.api")
+    sys.path.insert(0, str(path.absolute().parent if is_file else Path.cwd()))
+    try:
+        return _run_file(path) if is_file else import_module(place)
+    except (Exception, SystemExit) as error:  # noqa: BLE001  # the user's code may raise anything
+        frames = [each for each in traceback.extract_tb(error.__traceback__) if each.name == "<module>"]
+        where = f"{frames[-1].filename}, line {frames[-1].lineno}: " if frames else ""
+        hint = ". Pass a file of a package by its module name" if "relative import" in str(error) else ""
+        raise click.ClickException(
+            f"can't import {place}: {where}{type(error).__name__}: {error}{hint}"
+        ) from None
+
+
+def _run_file(path: Path) -> ModuleType:
+    # The file's own name may be taken, as that of operator.py or types.py is.
+    name = f"_crd_source_{path.resolve()}".replace(".", "_")
+    if name not in sys.modules:
+        module = sys.modules[name] = ModuleType(name)
+        module.__file__, module.__package__ = str(path), ""
+        SourceFileLoader(name, str(path)).exec_module(module)
+    return sys.modules[name]

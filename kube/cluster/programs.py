@@ -1,0 +1,102 @@
+"""Connects the programs of pods to their cluster: to its Services, its volumes and its API server."""
+
+from collections.abc import Iterable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from kube.actors.network.loopback_ports import RealNodeNetworkAccess
+from kube.actors.network.service_listeners import LoopbackServiceNetwork
+from kube.actors.node.machine import KubeletNode
+from kube.actors.runtime.system import ActorSystem
+from kube.actors.volume_reclaimer import VolumeReclaimer
+from kube.api.types.core_v1 import Pod
+from kube.apiserver.authentication.interface import NODE_NAME, service_account_user
+from kube.apiserver.authentication.service_account_tokens import POD_NAME, POD_UID
+from kube.base.clock import LoopClock, get_underlying_clock
+from kube.base.logging import USER, get_logger
+from kube.client.errors import KubeconfigError
+from kube.cluster.api import ClusterApiServer
+from kube.cluster.config import ClusterConfig
+from kube.cri.programs.context import ContainerContext
+from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
+from kube.cri.programs.launcher import ACCOUNT_PATH
+from kube.cri.programs.network import Address, PodNetwork, check_address
+from kube.cri.programs.runner import HostProgramRunner
+from kube.kubelet.volumes.host_programs import open_provisioned_volumes
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes
+from kube.sdk.programs.program import PodProgram, connect_over_https
+
+if TYPE_CHECKING:
+    from kube.cri.node_runtime import NodeRuntime
+    from kube.sdk.client import Client
+
+
+class ClusterPrograms:
+    def __init__(
+        self,
+        config: ClusterConfig,
+        system: ActorSystem,
+        api: ClusterApiServer,
+        nodes: Mapping[str, KubeletNode],
+    ) -> None:
+        self._config = config
+        self._system = system
+        self._api = api
+        self._volumes: ProvisionedVolumes | None = None
+        self.real_nodes = RealNodeNetworkAccess(partial(_list_real_node_runtimes, nodes))
+        self.runner = HostProgramRunner(
+            config.image_rules,
+            system.clock,
+            api.get_url_and_ca,
+            partial(PodProgram, connect=self._create_pod_client),
+            network=self._create_network(),
+            directories=PodDirectories(config.nodes_dir),
+        )
+
+    def _create_network(self) -> PodNetwork:
+        if isinstance(get_underlying_clock(self._system.clock), LoopClock):
+            return PodNetwork()
+        return LoopbackServiceNetwork(self._system, self._api.reader, self.real_nodes, lambda: self._api.url)
+
+    async def resolve_address(self, name: str, port: int) -> Address:
+        check_address(name, port)
+        return await self.runner.network.resolve_address(None, name, port)
+
+    def recover(self, nodes_dir: Path, pods: Iterable[Pod]) -> None:
+        """Takes over the files of an earlier process."""
+        self.runner.directories.recover({pod.metadata.uid for pod in pods})
+        if (nodes_dir / VOLUMES_DIR_NAME).is_dir():
+            self.open_volumes()
+
+    def open_volumes(self) -> ProvisionedVolumes:
+        """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError."""
+        if self._volumes is None:
+            self._volumes = open_provisioned_volumes(self.runner.directories)
+            reclaimer = partial(VolumeReclaimer, self._api.reader.transport, self._volumes)
+            self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
+            if self._config.store is not None and self._config.data_dir is None:
+                get_logger(USER).warning(
+                    "the files of PersistentVolumes will be lost when this cluster stops: use data_dir instead of store"
+                )
+        return self._volumes
+
+    def _create_pod_client(self, context: ContainerContext) -> "Client":
+        pod = context.pod
+        if pod is None:
+            return connect_over_https(context)
+        try:
+            context.path(f"{ACCOUNT_PATH}/token")
+        except KeyError:
+            raise KubeconfigError(
+                f"the pod {context.name} has no service account token: set automountServiceAccountToken to true"
+            ) from None
+        user = service_account_user(context.namespace, pod.spec.service_account_name)
+        extra = {POD_NAME: (context.name,), POD_UID: (pod.metadata.uid,), NODE_NAME: (pod.spec.node_name,)}
+        return self._api.create_client(replace(user, extra=extra), context.namespace)
+
+
+def _list_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
+    return [node.machine for node in nodes.values() if hasattr(node, "machine")]

@@ -1,0 +1,129 @@
+"""The state of running programs and of their pods."""
+
+import asyncio
+import os
+import signal
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final, Protocol
+
+from msgspec import Struct, field
+
+from kube.api.types.core_v1 import Pod
+from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.pids import kill_group
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs.listeners import is_session_listening
+from kube.cri.programs.log import HostProgramContainerLog
+
+_KILL_SECONDS: Final = 5.0
+"""The seconds to wait for a killed process."""
+
+
+class IncomingConnection(Protocol):
+    def reset(self) -> None: ...
+
+    def drain_and_close(self) -> None: ...
+
+
+class ContainerProcessOrTask:
+    """The process or coroutine that runs for one container. ``exit_code`` is None while it runs."""
+
+    def __init__(self, config: ContainerConfig, log: HostProgramContainerLog, tasks: TaskOwner) -> None:
+        self.config = config
+        self.log = log
+        self.exit_code: int | None = None
+        self.is_stopping = False
+        self.is_killed = False
+        self.task: asyncio.Task[None]
+        self.pid = 0
+        """The program's PID and process group ID, or 0 for a coroutine."""
+        self.requested_ports: set[int] = set()
+        """The pod's ports for which this program was given a host port."""
+        self.connections: dict[IncomingConnection, None] = {}
+        """The connections that Services have forwarded to the program. They end with it."""
+        self._tasks = tasks
+        self._open: set[int] = set()
+        self._adopted = 0
+
+    @property
+    def is_alive(self) -> bool:
+        return self.exit_code is None and not self.is_killed
+
+    def adopt_process_session(self, session: int) -> None:
+        """Registers the session ID of a process that this container's coroutine has launched. Connections to
+        the pod's ports may then be forwarded to processes in that session.
+        """
+        self._adopted = session
+
+    async def is_listening(self, port: int) -> bool:
+        """Returns whether the program itself is listening on this host port."""
+        session = self.pid or self._adopted
+        if self.exit_code is not None or not session:
+            return False
+        # Use a thread, because scanning all host processes would block the event loop.
+        if port not in self._open and await asyncio.to_thread(is_session_listening, session, port):
+            self._open.add(port)
+        return port in self._open
+
+    def terminate(self) -> None:
+        """Sends SIGTERM to the process. A coroutine is cancelled, but only once, so that it can clean up."""
+        if self.exit_code is not None:
+            return
+        if self.pid:
+            with suppress(OSError):
+                os.kill(self.pid, signal.SIGTERM)
+        elif not self.is_stopping:
+            self.task.cancel()
+        self.is_stopping = True
+
+    def kill(self) -> None:
+        """Kills the process and its children. A coroutine is cancelled, and aborted if it ignores that."""
+        if not self.is_alive:
+            return
+        self._mark_killed()
+        if self.pid:
+            with suppress(OSError):
+                kill_group(self.pid)
+        else:
+            self.task.cancel()
+            if not self._tasks.closed:
+                self._tasks.start(self.stop(STOP_SECONDS), name="kill")
+
+    async def stop(self, seconds: float) -> None:
+        """Terminates the program, and kills it if it does not exit within ``seconds``."""
+        self.terminate()
+        if await wait_for_task(self.task, seconds):
+            return
+        if self.pid:
+            self.kill()
+            await wait_for_task(self.task, _KILL_SECONDS)
+        else:
+            self._mark_killed()
+            await abort_tasks([self.task])
+
+    def _mark_killed(self) -> None:
+        self.is_stopping = True
+        self.is_killed = True
+        for connection in tuple(self.connections):
+            connection.reset()
+
+
+class ProgramPod(Struct, eq=False):
+    """A pod in which at least one container has a program. Only simulated nodes set the fields from ``spec``
+    to ``stop_gracefully``.
+    """
+
+    uid: str
+    namespace: str
+    spec: Pod | None = None
+    ips: tuple[str, ...] = ()
+    target: tuple[str, int] | None = None
+    """The address of a program that is already running, if an image rule names one."""
+    stop_gracefully: Callable[[float], Awaitable[None]] | None = None
+    """Runs the preStop hooks and stops the containers, within the given number of seconds."""
+    host_ports: dict[int, int] = field(default_factory=dict)
+    """Maps the pod's ports to ports of the host."""
+    programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
+    """The running programs, by container name."""

@@ -1,0 +1,121 @@
+"""Lists the fields of a pod that have no effect on a coroutine or a host program. Does no I/O."""
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from kube.api.types.core_v1 import (
+    Container,
+    Lifecycle,
+    LifecycleHandler,
+    Pod,
+    PodSecurityContext,
+    PodSpec,
+    Probe,
+    SecurityContext,
+    Volume,
+)
+from kube.cri.simulated.exec_commands import parse_command
+from kube.kubelet.container import all_containers
+from kube.kubelet.volumes.files import mount_path
+from kube.kubelet.volumes.plugins.projected import has_projected_files
+
+_OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
+
+
+def list_unsupported_fields(pod: Pod, programs: Collection[str], coroutines: Collection[str]) -> list[str]:
+    """Describes a pod on a simulated node. ``programs`` names its containers that have a program, and
+    ``coroutines`` those of them whose program is a coroutine.
+    """
+    found = list(iter_ignored_pod_fields(pod.spec))
+    for container in all_containers(pod.spec):
+        if container.name not in programs:
+            found.append(f"the container {container.name} has no program, and is only simulated")
+            continue
+        gaps = (
+            *iter_ignored_process_fields(container, is_coroutine=container.name in coroutines),
+            *_iter_port_gaps(container),
+            *_iter_handler_gaps(container),
+            *_iter_mount_gaps(pod.spec, container),
+        )
+        found += (f"in {container.name}, {each}" for each in gaps)
+    return found
+
+
+def is_supported_volume(volume: Volume) -> bool:
+    sources = (volume.empty_dir, volume.persistent_volume_claim, volume.ephemeral)
+    return has_projected_files(volume) or any(each is not None for each in sources)
+
+
+def iter_ignored_pod_fields(spec: PodSpec) -> Iterator[str]:
+    fields = {
+        "securityContext": spec.security_context not in (None, PodSecurityContext()),
+        "resources.limits": spec.resources is not None and spec.resources.limits,
+        "resourceClaims": spec.resource_claims,
+        "runtimeClassName": spec.runtime_class_name,
+        "hostUsers": spec.host_users is False,
+        "hostNetwork": spec.host_network,
+        "hostAliases": spec.host_aliases,
+        "dnsConfig": spec.dns_config is not None,
+        "dnsPolicy": spec.dns_policy in ("Default", "None"),
+    }
+    return (f"{name} has no effect" for name, is_set in fields.items() if is_set)
+
+
+def iter_ignored_process_fields(container: Container, *, is_coroutine: bool) -> Iterator[str]:
+    fields = {
+        "command": is_coroutine and container.command and "kube program " not in " ".join(container.command),
+        "securityContext": container.security_context not in (None, SecurityContext()),
+        "resources.limits": container.resources.limits,
+        "workingDir": container.working_dir,
+        "stdin": container.stdin,
+        "tty": container.tty,
+        "volumeDevices": container.volume_devices,
+        "stopSignal": container.lifecycle is not None and container.lifecycle.stop_signal,
+    }
+    return (f"{name} has no effect" for name, is_set in fields.items() if is_set)
+
+
+def _iter_port_gaps(container: Container) -> Iterator[str]:
+    for port in container.ports:
+        if port.protocol != "TCP":
+            yield f"the {port.protocol} port {port.container_port} receives no traffic"
+        elif port.host_port:
+            yield f"the hostPort {port.host_port} is not opened"
+
+
+def _iter_handler_gaps(container: Container) -> Iterator[str]:
+    lifecycle = container.lifecycle or Lifecycle()
+    handlers: dict[str, Probe | LifecycleHandler | None] = {
+        "startupProbe": container.startup_probe,
+        "readinessProbe": container.readiness_probe,
+        "livenessProbe": container.liveness_probe,
+        "postStart": lifecycle.post_start,
+        "preStop": lifecycle.pre_stop,
+    }
+    paths = [mount_path(each) for each in container.volume_mounts]
+    for name, handler in handlers.items():
+        if handler is None:
+            continue
+        if handler.exec is not None and parse_command(handler.exec.command, paths) is None:
+            yield f"the command of {name} is not run, and counts as a success"
+        action = handler.http_get or handler.tcp_socket
+        if action is not None and action.host not in _OWN_HOSTS:
+            yield f"{name} connects to the pod instead of {action.host}"
+
+
+def _iter_mount_gaps(spec: PodSpec, container: Container) -> Iterator[str]:
+    volumes = {each.name: each for each in spec.volumes}
+    for mount in container.volume_mounts:
+        volume = volumes[mount.name]
+        path = mount_path(mount)
+        if not is_supported_volume(volume):
+            yield f"{path} is not mounted, because of the type of the volume {volume.name}"
+            continue
+        claim = volume.persistent_volume_claim
+        if (mount.read_only and not has_projected_files(volume)) or (claim is not None and claim.read_only):
+            yield f"{path} is writable despite readOnly"
+        if volume.empty_dir is not None and (volume.empty_dir.size_limit or volume.empty_dir.medium):
+            yield f"{path} is on disk, and has no size limit"
+        for outer in map(mount_path, container.volume_mounts):
+            if path.startswith(f"{outer}/"):
+                yield f"{path} is found only by its full path, and not in the directory of {outer}"

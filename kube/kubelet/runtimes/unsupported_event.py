@@ -1,0 +1,67 @@
+"""Records the Event that names what a pod with programs asks for and does not get."""
+
+from collections.abc import Iterable
+
+from kube.api.types.core_v1 import ConfigMap, Container, Pod, Secret
+from kube.cri.programs.rewriting import is_safe_env_var
+from kube.cri.programs.runner import HostProgramRunner
+from kube.kubelet import events
+from kube.kubelet.container import all_containers
+from kube.kubelet.node.state import NodeState
+from kube.kubelet.objects.data import read_string_data
+from kube.kubelet.runtimes import unsupported
+
+
+class UnsupportedFieldReporter:
+    """``has_containers`` means that the node runs host programs in real containers."""
+
+    def __init__(self, programs: HostProgramRunner, node: NodeState, *, has_containers: bool) -> None:
+        self._programs = programs
+        self._node = node
+        self._has_containers = has_containers
+        self._reported: dict[str, str] = {}
+        """The last message, by the pod's UID."""
+
+    async def report(self, pod: Pod, further: Iterable[str] = ()) -> None:
+        """Records the Event, unless the pod has an equal one. Raises ApiError or RuntimeServiceError."""
+        message = "; ".join((*await self._list_unsupported(pod), *further))
+        if message and self._reported.get(pod.metadata.uid) != message:
+            self._reported[pod.metadata.uid] = message
+            self._node.record_warning(events.pod_reference(pod), events.UNSUPPORTED_BY_PROGRAM, message)
+
+    def forget_pod(self, uid: str) -> None:
+        self._reported.pop(uid, None)
+
+    async def _list_unsupported(self, pod: Pod) -> list[str]:
+        found: list[str] = []
+        programs: list[str] = []
+        coroutines: dict[str, Container] = {}
+        for container in all_containers(pod.spec):
+            rule = self._programs.find_image_rule(container.image)
+            if rule is None:
+                continue
+            programs.append(container.name)
+            if rule.run is not None:
+                coroutines[container.name] = container
+            elif rule.command and (dropped := await self._list_dropped_variables(pod, container)):
+                found.append(
+                    f"in {container.name}, {', '.join(dropped)} can be set only by the image rule's environment, "
+                    "to protect the host"
+                )
+        if not self._has_containers:
+            found += unsupported.list_unsupported_fields(pod, programs, coroutines)
+        elif coroutines:
+            found += unsupported.iter_ignored_pod_fields(pod.spec)
+            for name, container in coroutines.items():
+                fields = unsupported.iter_ignored_process_fields(container, is_coroutine=True)
+                found += (f"in {name}, {each}" for each in fields)
+        return found
+
+    async def _list_dropped_variables(self, pod: Pod, container: Container) -> list[str]:
+        names = {each.name for each in container.env}
+        for source in container.env_from:
+            if (reference := source.config_map_ref or source.secret_ref) is not None:
+                kind = Secret if source.config_map_ref is None else ConfigMap
+                data = await read_string_data(self._node.objects.reader, kind, reference.name, pod)
+                names |= {f"{source.prefix}{key}" for key in data}
+        return sorted(name for name in names if not is_safe_env_var(name))

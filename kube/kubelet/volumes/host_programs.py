@@ -1,0 +1,104 @@
+"""The volumes of containers whose programs run on the host, and so can't use mounts."""
+
+import shutil
+from collections.abc import Callable
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+
+from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
+from kube.base.concurrency.offload import run_in_thread
+from kube.client.typed import TypedClient
+from kube.cri.interface import RuntimeServiceError
+from kube.cri.programs.directories import PodDirectories
+from kube.kubelet.containers.downward import PodRuntimeInfo
+from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.volumes.manager import InMemoryVolumeStorage, VolumeManager
+from kube.kubelet.volumes.plugins.claim import get_claim_name
+from kube.kubelet.volumes.plugins.interface import MountSource
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
+
+
+class HostProgramVolumeManager(VolumeManager):
+    """Keeps every PersistentVolume in the cluster's own directory, so that pods can't choose host paths."""
+
+    def __init__(
+        self,
+        directories: PodDirectories,
+        open_volumes: Callable[[], ProvisionedVolumes],
+        client: TypedClient,
+        reader: ReferencedObjectReader,
+    ) -> None:
+        super().__init__(
+            directories.ensure_pod_dir, InMemoryVolumeStorage(directories.pod_tmpfs_dir), client, reader
+        )
+        self._open_volumes = open_volumes
+        self.substituted: dict[str, set[str]] = {}
+        """For each pod's UID, the names of its PersistentVolumes whose own storage is not used."""
+
+    async def _set_up_non_projected_volume(
+        self, volume: Volume, facts: PodRuntimeInfo, folder: Path
+    ) -> MountSource | None:
+        if claim := get_claim_name(facts.pod, volume):
+            return MountSource(await self._ensure_claim_directory(facts.pod, claim))
+        if volume.empty_dir is None:
+            return None
+        folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
+        return MountSource(folder)
+
+    async def _ensure_claim_directory(self, pod: Pod, claim_name: str) -> Path:
+        claim = await self._client.get(PersistentVolumeClaim, claim_name, namespace=pod.metadata.namespace)
+        if not claim.spec.volume_name:
+            raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
+        volume = await self._client.get(PersistentVolume, claim.spec.volume_name)
+        if volume.spec.claim_ref is None or volume.spec.claim_ref.uid != claim.metadata.uid:
+            raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
+        name = provisioned_directory_name(volume)
+        if not name:
+            self.substituted.setdefault(pod.metadata.uid, set()).add(volume.metadata.name)
+            source = volume.spec.host_path or volume.spec.local
+            identity = volume.metadata.uid if source is None else source.path
+            name = f"static-{sha256(identity.encode()).hexdigest()[:32]}"
+        return self._open_volumes().ensure_directory(name)
+
+    async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:
+        assert source.path is not None
+        path = source.path / part
+        if not path.exists():
+            path.mkdir(parents=True)
+        if not source.read_only:
+            return path
+        # A subPath gets no updates of a ConfigMap or Secret. The copy stays on the volume's file system.
+        copy = source.path.parent.with_name("subpaths").joinpath(*place.parts[-2:], path.name)
+        shutil.rmtree(copy.parent, ignore_errors=True)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        if path.is_dir():
+            shutil.copytree(path, copy)
+        else:
+            shutil.copy(path, copy)
+        return copy
+
+    async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
+        with (volume / part).open("rb") as file:
+            return file.read(size)
+
+    def _get_fs_group(self, _pod: Pod) -> None:
+        return None
+
+    def forget_pod(self, uid: str) -> None:
+        super().forget_pod(uid)
+        self.substituted.pop(uid, None)
+
+
+def open_provisioned_volumes(directories: PodDirectories) -> ProvisionedVolumes:
+    folder = directories.ensure_volumes_dir()
+    return ProvisionedVolumes(folder, _remove_directory, former=folder)
+
+
+async def _remove_directory(path: Path) -> None:
+    try:
+        await run_in_thread(partial(shutil.rmtree, path))
+    except FileNotFoundError:  # no program has used the volume
+        return
+    except OSError as error:
+        raise RuntimeServiceError(str(error)) from None
