@@ -69,7 +69,7 @@ class JobService:
     statistics: Ref[str | None]
 
     def __init__(self, data_dir: str) -> None:
-        self.cluster = Cluster(data_dir=data_dir, programs={"task": self.run_task})
+        self.cluster = Cluster(data_dir=data_dir, programs={"task": self.run_task}, require_programs=True)
         self.started = asyncio.Event()
 
     async def lifespan(self, _: web.Application) -> AsyncIterator[None]:
