@@ -39,7 +39,7 @@ async def update_while_ordering(cluster: Cluster) -> None:
         for pod in old_pods:
             await client.wait_for_deletion(pod, timeout=120)
 
-    placed: list[str] = []
+    placed = await list_order_ids(url)
     async with asyncio.TaskGroup() as tasks:
         updating = tasks.create_task(update())
         while not updating.done():

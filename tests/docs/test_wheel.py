@@ -61,7 +61,7 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
         script.write_text(block.text)
         run(made.env_exe, *(("-m", "pytest") if block.has_tests else ()), script, **outside)
 
-    for template in ("operator", "jobs", "web", "what-if", "benchmark"):
+    for template in ("operator", "services", "jobs", "web", "what-if", "benchmark"):
         run(f"{made.bin_path}/kube", "init", template, template, **outside)
     assert "4 passed" in run(f"{made.bin_path}/pytest", **outside | {"cwd": home / "operator"})
 

@@ -131,10 +131,15 @@ class ForwardedConnection:
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             async with asyncio.timeout(CONNECT_SECONDS):
                 await loop.sock_connect(opened, endpoint)
-            _, server = await loop.create_connection(partial(_Side, self._client.pair_with), sock=opened)
         except BaseException:
             opened.close()
             raise
+        try:
+            _, server = await loop.create_connection(partial(_Side, self._client.pair_with), sock=opened)
+        finally:
+            # uvloop owns the descriptor now, but leaves it in the socket object if the connection ends early.
+            if type(loop).__module__.startswith("uvloop"):
+                opened.detach()
         return server
 
     def reset(self) -> None:

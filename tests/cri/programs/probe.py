@@ -1,0 +1,162 @@
+"""A pod's coroutine that reports what it sees. Each argument is a step: a method of ``Probe`` and its words."""
+
+import asyncio
+import json
+import os
+from pathlib import Path
+
+from aiohttp import web
+
+from kube import ForbiddenError, KubeconfigError, PodProgram
+
+
+class Probe:
+    def __init__(self, pod: PodProgram) -> None:
+        self.pod = pod
+
+    def note(self, what: str) -> None:
+        """Adds to the order of events of all the pod's containers."""
+        with self.pod.path("/journal/lines").open("a") as journal:
+            journal.write(f"{what}\n")
+
+    async def say(self, what):
+        self.note(what)
+
+    async def identity(self):
+        return self.pod.name, self.pod.namespace
+
+    async def container(self):
+        return self.pod.container
+
+    async def echo(self, *words):
+        return words
+
+    async def env(self, *names):
+        return [self.pod.environment.get(name) for name in names]
+
+    async def names(self, prefix):
+        return sorted(name for name in self.pod.environment if name.startswith(prefix))
+
+    async def process_env(self, name):
+        return os.environ.get(name)
+
+    async def own_ip(self):
+        return (
+            await self.pod.client.wait_for("pod", self.pod.name, "Running")
+        ).status.pod_ip == self.pod.environment["IP"]
+
+    async def read(self, path):
+        return self.pod.path(path).read_text()
+
+    async def read_variable(self, name):
+        path = self.pod.environment[name]
+        return Path(path).read_text(), self.pod.path(path).read_text()  # noqa: ASYNC240  # a small file
+
+    async def write(self, path, text):
+        self.pod.path(path).write_text(text)
+
+    async def ls(self, path):
+        return sorted(each.name for each in self.pod.path(path).iterdir() if not each.name.startswith(".."))
+
+    async def mode(self, path):
+        return oct(self.pod.path(path).stat().st_mode)
+
+    async def until(self, path, text):
+        while not self.pod.path(path).exists() or text not in self.pod.path(path).read_text():  # noqa: ASYNC110  # a file has no event
+            await asyncio.sleep(0.05)
+
+    async def change_config(self, name):
+        await self.pod.client.patch("configmap", name, {"data": {"a": "new"}})
+
+    async def get(self, target):
+        return (await self.pod.client.get(target)).metadata.name
+
+    async def has_uid(self, uid):
+        return os.getuid() == int(uid)
+
+    async def log(self):
+        self.pod.logger.debug("hidden")
+        await asyncio.to_thread(self.pod.logger.getChild("part").warning, "from a %s", "thread")
+
+    async def call(self, name, port):
+        """Returns the name of the pod that answers."""
+        reader, writer = await asyncio.open_connection(*await self.pod.address(name, int(port)))
+        try:
+            writer.write(b"GET /name HTTP/1.0\r\n\r\n")
+            return (await reader.read()).rpartition(b"\n")[2].decode()
+        finally:
+            writer.close()
+
+    async def call_variables(self, prefix):
+        return await self.call(self.pod.environment[f"{prefix}_HOST"], self.pod.environment[f"{prefix}_PORT"])
+
+    async def serve(self, port="8080"):
+        async def handle(request):
+            word = request.match_info["word"]
+            if word == "hook":
+                self.note("hook")
+            return web.Response(text=self.pod.name, status=500 if word == "fail" else 200)
+
+        app = web.Application()
+        app.router.add_get("/{word}", handle)
+        await self.pod.serve(app, int(self.pod.environment.get(port, port)))
+
+    async def idle(self, label, cleanup_seconds="0"):
+        """Runs until SIGTERM, and then takes a while to exit."""
+        self.note(f"{label} runs")
+        try:
+            await asyncio.Event().wait()
+        except asyncio.CancelledError:
+            self.note(f"{label} is terminated")
+            await asyncio.sleep(float(cleanup_seconds))
+
+    async def delete_self(self):
+        await self.pod.client.wait_for("pod", self.pod.name, "Ready", timeout=300)
+        await self.pod.client.delete("pod", self.pod.name)
+
+    async def wait_ready(self):
+        await self.pod.client.wait_for("pod", self.pod.name, "Ready", timeout=300)
+
+    async def wait_unhealthy(self):
+        selector = f"involvedObject.name={self.pod.name},reason=Unhealthy"
+        client = self.pod.client
+        while not await client.list("events", namespace=self.pod.namespace, field_selector=selector):  # noqa: ASYNC110  # simpler than a watch
+            await asyncio.sleep(0.2)
+
+    async def exit(self, code):
+        raise SystemExit(int(code))
+
+    async def fail_once(self):
+        if not self.pod.path("/journal/failed").exists():
+            self.pod.path("/journal/failed").touch()
+            raise SystemExit(1)
+
+
+async def run_step(probe: Probe, step: str) -> None:
+    name, *words = step.split()
+    try:
+        result = await getattr(probe, name)(*words)
+    except ForbiddenError:
+        result = "ForbiddenError"
+    except KubeconfigError:
+        result = "KubeconfigError"
+    except (OSError, KeyError) as error:
+        result = type(error).__name__
+    if result is not None:
+        probe.pod.log(json.dumps(result))
+
+
+async def run(pod: PodProgram) -> None:
+    """A step that ends with ``&`` runs in the background."""
+    probe = Probe(pod)
+    background = []
+    try:
+        for step in pod.args:
+            if step.endswith("&"):
+                background.append(asyncio.create_task(run_step(probe, step[:-1])))
+            else:
+                await run_step(probe, step)
+    finally:
+        for task in background:
+            task.cancel()
+        await asyncio.gather(*background, return_exceptions=True)

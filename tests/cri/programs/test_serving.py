@@ -1,0 +1,135 @@
+"""Web applications run as pods, and stop gracefully."""
+
+import asyncio
+import logging
+import signal
+from contextlib import asynccontextmanager
+
+import aiohttp
+import pytest
+from aiohttp import web
+
+from kube import Cluster
+from kube.simulation import LoopClock, run
+from tests.cri.programs.workloads import READY_WHEN_LISTENING, build_pod, build_service, idle
+
+
+def build_aiohttp_app(respond):
+    async def handle(_):
+        return web.json_response(await respond())
+
+    app = web.Application()
+    app.router.add_get("/", handle)
+    return app
+
+
+def build_fastapi_app(respond, **options):
+    from fastapi import FastAPI
+
+    app = FastAPI(**options)
+    app.get("/")(respond)
+    return app
+
+
+@pytest.fixture(params=[build_aiohttp_app, build_fastapi_app])
+def serving(request):
+    @asynccontextmanager
+    async def serve(respond):
+        async def run_app(pod):
+            await pod.serve(request.param(respond), 8080)
+
+        async def get():
+            async with aiohttp.request("GET", f"http://{host}:{port}/") as response:
+                return response.status
+
+        manifests = [build_service(), build_pod(**READY_WHEN_LISTENING)]
+        async with Cluster(programs={"web": run_app}, manifests=manifests) as cluster:
+            await cluster.client.wait_for("pod/web")
+            host, port = await cluster.address("web", 80)
+            yield cluster, get
+
+    return serve
+
+
+@pytest.mark.long
+async def test_an_application_logs_to_its_pod_and_leaves_the_host_alone(serving):
+    async def fail():
+        raise ValueError("a bug in the handler")
+
+    def observe_host():
+        return (
+            signal.getsignal(signal.SIGINT),
+            signal.getsignal(signal.SIGTERM),
+            [*logging.getLogger("uvicorn").handlers],
+        )
+
+    before = observe_host()
+    async with serving(fail) as (cluster, get):
+        assert await get() == 500
+        assert "ValueError: a bug in the handler" in await cluster.client.logs("web")
+        assert observe_host() == before
+
+
+@pytest.mark.long
+async def test_a_request_in_progress_outlasts_the_deletion_of_its_pod(serving):
+    async def delete_own_pod():
+        await cluster.client.delete("pod/web")
+        await cluster.client.wait_for("pod/web", lambda pod: not pod.status.container_statuses[0].ready)
+
+    async with serving(delete_own_pod) as (cluster, get):
+        assert await get() == 200
+        await cluster.client.wait_for_deletion("pod/web")
+
+
+@pytest.mark.long
+async def test_the_handlers_of_a_killed_pod_are_cancelled(serving):
+    cancelled = asyncio.Event()
+
+    async def lose_power():
+        try:
+            await asyncio.shield(cluster.kill_node("node-0"))
+            await asyncio.Event().wait()
+        finally:
+            cancelled.set()
+
+    async with serving(lose_power) as (cluster, get):
+        with pytest.raises(aiohttp.ClientError):
+            await get()
+        await asyncio.wait_for(cancelled.wait(), 60)
+
+
+@pytest.mark.long
+async def test_a_failed_lifespan_fails_the_container():
+    def lifespan(_):
+        raise ValueError("no database")
+
+    async def run_app(pod):
+        await pod.serve(build_fastapi_app(lambda: None, lifespan=lifespan), 8080)
+
+    async with Cluster(
+        programs={"web": run_app}, manifests=build_pod(spec={"restartPolicy": "Never"})
+    ) as cluster:
+        await cluster.client.wait_for("pod/web", "Failed")
+        assert "ValueError: no database" in await cluster.client.logs("web")
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(None, [0, 2]), (10, [5, 10]), (60, [5, 30])])
+def test_the_host_chooses_whether_hooks_and_grace_periods_apply_at_shutdown(limit, expected):
+    cancellations = []
+
+    async def linger(pod):
+        for _ in range(2):
+            try:
+                await idle(pod)
+            except asyncio.CancelledError:
+                cancellations.append(asyncio.get_running_loop().time())
+
+    async def main():
+        pod = build_pod(lifecycle={"preStop": {"sleep": {"seconds": 5}}})
+        settings = {"programs": {"web": linger}, "manifests": pod, "shutdown_grace_period": limit}
+        async with Cluster(clock=LoopClock(1_800_000_000), **settings) as cluster:
+            await cluster.client.wait_for("pod/web")
+            began = asyncio.get_running_loop().time()
+        return [round(cancellations[0] - began), round(asyncio.get_running_loop().time() - began)]
+
+    assert run(main()) == expected

@@ -1,0 +1,78 @@
+"""A pod says what it does not get, and what does not run."""
+
+import sys
+
+import pytest
+
+from kube import Cluster, ImageRule
+from tests.cri.programs.workloads import build_pod, build_service, idle
+
+POLICY = (
+    "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {}}}"
+)
+
+
+async def get_event(cluster):
+    await cluster.client.wait_for("pod/web", lambda pod: pod.status.phase != "Pending")
+    await cluster.settled(0.1)
+    (event,) = await cluster.client.list("events", field_selector="reason=UnsupportedByProgram")
+    return event
+
+
+async def test_one_event_and_why_name_everything_that_is_missing():
+    pod = build_pod(resources={"limits": {"cpu": "1"}}, livenessProbe={"exec": {"command": ["pg_isready"]}})
+    pod["spec"]["containers"] += [{"name": "second", "image": "web"}, {"name": "typo", "image": "wbe"}]
+    async with Cluster(programs={"web": idle}, manifests=[POLICY, pod]) as cluster:
+        event = await get_event(cluster)
+        assert event.count == 1
+        assert event.message.split("; ") == [
+            "in main, resources.limits has no effect",
+            "in main, the command of livenessProbe is not run, and counts as a success",
+            "the container typo has no program, and is only simulated",
+            "the NetworkPolicy deny is not enforced",
+        ]
+        answer = await cluster.client.why("pod/web")
+        assert "The container main is a coroutine" in answer
+        assert "The pod is simulated" not in answer
+        assert "NetworkPolicy deny" in answer
+        await cluster.client.delete(event)
+        assert "resources.limits" in await cluster.client.why("pod/web")
+
+
+async def test_the_variables_that_a_host_program_does_not_get_are_named_without_values():
+    secret = "{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {LD_PRELOAD: hidden, GITHUB_TOKEN: a}}"
+    pod = build_pod(envFrom=[{"secretRef": {"name": "s"}}], env=[{"name": "PATH", "value": "/x"}])
+    rule = ImageRule(image="web", command=[sys.executable, "-c", "pass"])
+    async with Cluster(programs=[rule], manifests=[secret, pod]) as cluster:
+        message = (await get_event(cluster)).message
+    assert message.startswith("in main, LD_PRELOAD, PATH can be set only by the image rule")
+
+
+async def test_many_services_do_not_open_a_listener_each():
+    services = [build_service(f"tenant-{number}") for number in range(51)]
+    async with Cluster(programs={"web": idle}, manifests=[*services, build_pod()]) as cluster:
+        assert "no variables for Services" in (await get_event(cluster)).message
+
+
+@pytest.mark.parametrize("image", ["wbe", "wbe:1"])
+async def test_an_image_without_a_program_can_fail_as_a_missing_one(image):
+    def is_failing(pod):
+        states = (each.state.waiting for each in pod.status.container_statuses)
+        return any(each and each.reason in ("ErrImagePull", "ImagePullBackOff") for each in states)
+
+    pods = [build_pod(), build_pod("typo", image=image)]
+    async with Cluster(programs={"web": idle}, require_programs=True, manifests=pods) as cluster:
+        await cluster.client.wait_for("pod/web")
+        pod = await cluster.client.wait_for("pod/typo", is_failing)
+    assert (
+        f'no program runs for the image "{image}"' in pod.status.container_statuses[0].state.waiting.message
+    )
+
+
+async def test_the_most_specific_entry_of_a_mapping_wins():
+    async def succeed(_):
+        pass
+
+    pod = build_pod(image="web:2", spec={"restartPolicy": "Never"})
+    async with Cluster(programs={"*": idle, "web": idle, "web:2": succeed}, manifests=pod) as cluster:
+        await cluster.client.wait_for("pod/web", "Succeeded")

@@ -1,0 +1,65 @@
+"""Manifests and coroutines for the tests of pods with programs."""
+
+import asyncio
+from contextlib import asynccontextmanager, closing, suppress
+
+from kube import PodProgram
+
+READY_WHEN_LISTENING = {"readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1}}
+
+
+def build_pod(name="web", *, spec=None, **container):
+    containers = [{"name": "main", "image": "web", **container}]
+    metadata = {"name": name, "labels": {"app": name}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": metadata,
+        "spec": {"containers": containers, **(spec or {})},
+    }
+
+
+def build_deployment(replicas, **container):
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": build_pod(**container)["spec"]}
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+
+
+def build_service(name="web", **spec):
+    spec = {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}], **spec}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}
+
+
+async def idle(_: PodProgram) -> None:
+    await asyncio.Event().wait()
+
+
+async def greet_and_echo(pod: PodProgram) -> None:
+    """Like many servers, this leaves its connections open when it is cancelled."""
+
+    async def handle(reader, writer):
+        with closing(writer), suppress(OSError):
+            writer.write(f"{pod.name}\n".encode())
+            while data := await reader.read(1 << 16):
+                writer.write(data)
+                await writer.drain()
+
+    with closing(await asyncio.start_server(handle, pod.host, pod.port(8080))):
+        await idle(pod)
+
+
+@asynccontextmanager
+async def connect(address):
+    reader, writer = await asyncio.open_connection(*address)
+    try:
+        yield reader, writer
+    finally:
+        writer.close()
+        with suppress(OSError):
+            await writer.wait_closed()
+
+
+async def ask_name(address) -> str:
+    async with connect(address) as (reader, writer):
+        writer.write_eof()
+        return (await reader.read()).decode().strip()
