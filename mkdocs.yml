@@ -43,6 +43,7 @@ nav:
 - Tutorial: docs/start/tutorial.md
 - Embed it in programs and tests:
   - Embedding: docs/start/embedding.md
+  - Running an application: docs/guides/applications.md
   - The client: docs/start/client.md
   - Testing operators: docs/start/testing-operators.md
   - Custom resource classes: docs/guides/custom-resources.md
