@@ -160,6 +160,12 @@ def commands(*lines: str) -> Row:
     return lambda machine: "".join(machine.run(*line.split()) for line in lines)
 
 
+def program(machine: Machine) -> str:
+    source = machine.home / "greeter.py"
+    source.write_text("async def greet(pod): pod.log(f'hello from {pod.name}')")
+    return machine.run("program", f"{source}:greet")
+
+
 def component(line: str, ready: str = "runs against", node: str = "") -> Row:
     def row(machine: Machine) -> str:
         name, *flags = line.split()
@@ -384,6 +390,7 @@ ROWS: dict[str, Row | str] = {
     "kind": commands("kind"),
     "init": commands("init operator project"),
     "crd": commands("init operator classes", "crd classes/websites.py"),
+    "program": program,
     "doctor": commands("doctor"),
     "version": commands("version"),
     "image import": image_import,
