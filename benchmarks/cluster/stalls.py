@@ -6,10 +6,12 @@ import gc
 import json
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from functools import partial
+from tempfile import TemporaryDirectory
 from typing import Any
 
+from benchmarks.cluster import scaling_workloads
 from benchmarks.harness import Parser, Report
 from kube import Cluster
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
@@ -171,6 +173,56 @@ async def namespace_beside_definitions(measured: Measured) -> None:
             await gone(cluster, Namespace, "doomed")
 
 
+async def list_pods(measured: Measured) -> None:
+    async with Cluster(nodes=0, scheduler=False) as cluster:
+        for number in range(10_000):
+            await cluster.client.create(scaling_workloads.pod(number))
+        async with measured():
+            pods = await cluster.client.list(Pod)
+        assert len(pods) == 10_000
+
+
+def config_map(number: int) -> dict[str, Any]:
+    return scaling_workloads.manifest("v1", "ConfigMap", number, data={"state": f"{number:0200}"})
+
+
+async def fill(cluster: Cluster) -> None:
+    for start in range(0, 50_000, 100):
+        await asyncio.gather(*(cluster.client.create(config_map(start + number)) for number in range(100)))
+
+
+async def restart(measured: Measured) -> None:
+    with TemporaryDirectory() as folder:
+        async with Cluster(data_dir=folder) as cluster:
+            await fill(cluster)
+        async with AsyncExitStack() as stack, measured():
+            cluster = await stack.enter_async_context(Cluster(data_dir=folder))
+            await cluster.client.get(ConfigMap, "unit-49999")
+            await asyncio.sleep(2)  # some caches load in the background
+
+
+async def snapshot(measured: Measured) -> None:
+    async with Cluster() as cluster:
+        await fill(cluster)
+        async with measured():
+            taken = await cluster.snapshot()
+        assert len(taken.contents.keys) > 50_000
+
+
+async def gather_writes(measured: Measured) -> None:
+    objects = [config_map(number) for number in range(10_001)]
+    async with Cluster() as cluster:
+        await cluster.client.create(objects.pop())
+        async with measured():
+            await asyncio.gather(*map(cluster.client.create, objects))
+
+
+async def gather_sleeps(measured: Measured) -> None:
+    """What asyncio itself needs for as many tasks."""
+    async with measured():
+        await asyncio.gather(*(asyncio.sleep(0.1) for _ in range(10_000)))
+
+
 CASES: dict[str, Callable[[Measured], Awaitable[None]]] = {
     "orphan-5000": partial(cascade, "Orphan"),
     "foreground-5000": partial(cascade, "Foreground"),
@@ -183,6 +235,11 @@ CASES: dict[str, Callable[[Measured], Awaitable[None]]] = {
     "dead-node-90": dead_node,
     "namespace-1000-pods": namespace_with_pods,
     "namespace-500-definitions": namespace_beside_definitions,
+    "list-10000-pods": list_pods,
+    "restart-50000": restart,
+    "snapshot-50000": snapshot,
+    "gather-10000-writes": gather_writes,
+    "gather-10000-sleeps": gather_sleeps,
 }
 
 
@@ -203,7 +260,9 @@ async def longest_turn(samples: list[float]) -> AsyncIterator[None]:
     try:
         async with asyncio.TaskGroup() as tasks:
             measuring = tasks.create_task(measure())
+            await asyncio.sleep(0)
             yield
+            await asyncio.sleep(0)  # the block's last iteration counts too
             measuring.cancel()
     finally:
         gc.enable()

@@ -23,7 +23,8 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.labels import SelectorError
 from kube.base.aliases import build_renamed_getattr
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.concurrency.checkpoints import checkpoint, report_backlog
+from kube.base.concurrency.backpressure import Backlog
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.timers import Timer
 from kube.base.logging import USER, get_logger
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
@@ -50,9 +51,7 @@ LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 BACKLOG_KEYS: Final = 32
-"""Clients' writes are throttled while more keys than this wait for a built-in controller."""
-_RECONCILE_ITERATIONS: Final = 24
-"""The event loop iterations that a reconcile with several writes takes."""
+"""While more keys than this wait for a built-in controller, the writes that enqueue them are throttled."""
 
 MAX_STALE_CACHE_RETRIES: Final = 5
 """A user-defined controller's Conflict and NotFound errors are only logged after this many retries, because a
@@ -135,11 +134,13 @@ class ControllerActor(Actor[Message]):
         workers: int = 1,
         rate_limiter: Callable[[], RateLimiter] | None = None,
         is_built_in: bool = True,
+        backlog: Backlog | None = None,
     ) -> None:
         if workers < 1:
             raise ValueError(f"{name} needs at least one worker, not {workers}")
         self._name = name
         self._is_built_in = is_built_in
+        self._backlog = backlog or Backlog()
         self._queue_name = queue or name
         self._reconcile = reconciler.reconcile
         self._subscribe = subscribe
@@ -217,8 +218,9 @@ class ControllerActor(Actor[Message]):
             if (key := queue.get()) is None:
                 break
             # A user's controller is left out, because its own writes would be throttled.
-            if self._is_built_in and len(queue) > BACKLOG_KEYS:
-                report_backlog("controllers", _RECONCILE_ITERATIONS)
+            self._backlog.report(self._is_built_in and len(queue) > BACKLOG_KEYS)
+            if not len(queue):
+                self._backlog.causes.clear()
             # A key without a trigger would otherwise inherit the cause of this worker's previous key.
             CURRENT.set(self._causes.pop(key, None))
             CURRENT.set(self.context.system.causes.create_cause(f"reconcile {self._name} {key}"))

@@ -21,6 +21,7 @@ from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import is_host_code, require_non_async_function
+from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.concurrency.offload import offload
@@ -314,16 +315,18 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),
             )
+            backlog = Backlog()
             return ControllerActor(
                 controller.name,
                 CacheConsistentReconciler(store, changes),
                 subscribe=lambda own: self._subscribe_controller_watches(
-                    controller.name, changes, own, caches, first
+                    controller.name, changes, own, caches, first, backlog=backlog
                 ),
                 queue=QUEUES.get(name, getattr(controller, "queue_name", name)),
                 workers=controller.workers,
                 rate_limiter=RATE_LIMITERS.get(name),
                 is_built_in=is_built_in(name),
+                backlog=backlog,
             )
 
         ref = self.context.spawn(create_actor, name=name)
@@ -336,6 +339,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         ref: Ref[ControllerMessage],
         caches: dict[str, Lister[Any]],
         first: Iterable[str],
+        *,
+        backlog: Backlog,
     ) -> list[str]:
         for key in first:
             ref.tell(key)
@@ -354,7 +359,9 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 informer.add_handler(source, None, on_synced=((ref, synced),))
             else:
                 missed = partial(changes.record_failed_change, number)
-                informer.add_key_subscriber(source, watch.keys, ref, missed=missed, on_synced=synced)
+                informer.add_key_subscriber(
+                    source, watch.keys, ref, missed=missed, on_synced=synced, causes=backlog.causes
+                )
             return source
 
         def watch_resource(resource: Resource) -> None:

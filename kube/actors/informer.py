@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import contextvars
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kube.actors.runtime.context import Context
@@ -104,7 +105,9 @@ def _make_message_sending_listener(
     return send
 
 
-def _make_enqueue_keys_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
+def _make_enqueue_keys_listener(
+    ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any, on_enqueued: Callable[[], None]
+) -> Listener[T]:
     """Returns an informer listener that computes the work queue keys for each change and sends them to the
     actor ``ref``. After the initial list, it sends the message ``synced``.
     """
@@ -119,6 +122,8 @@ def _make_enqueue_keys_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T],
             messages = [(ref, key) for key in found]
         except Exception:  # noqa: BLE001  # the receiver logs the error and retries
             messages = [(ref, missed(old, new))]
+        if messages:
+            on_enqueued()
         return _send_messages_in_order(messages)
 
     return send_keys_for_change
@@ -167,12 +172,13 @@ class Informer(SharedInformer[T]):
             self._set_listener(name, _make_message_sending_listener(name, handler, tuple(on_synced)))
 
     def add_key_subscriber(
-        self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any
+        self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any, causes: set[str]
     ) -> None:
         """Sends the actor ``ref`` the work queue keys that ``keys(old, new)`` returns for each change.
-        Otherwise works like ``add_handler``.
+        It then adds the resource's name to ``causes``. Otherwise works like ``add_handler``.
         """
-        self._set_listener(name, _make_enqueue_keys_listener(ref, keys, missed, on_synced))
+        on_enqueued = partial(causes.add, self.selection.resource.plural)
+        self._set_listener(name, _make_enqueue_keys_listener(ref, keys, missed, on_synced, on_enqueued))
 
     def _set_listener(self, name: str, listener: Listener[T]) -> None:
         self.remove_handler(name)

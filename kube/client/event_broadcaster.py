@@ -17,7 +17,8 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.checkpoints import checkpoint, report_backlog
+from kube.base.concurrency.backpressure import POD_SYNCS, Backlog
+from kube.base.concurrency.checkpoints import MAX_PAUSE_ITERATIONS, checkpoint
 from kube.base.concurrency.cost import items_per_time_slice
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
@@ -42,6 +43,8 @@ share a broadcaster.
 """
 MAX_QUEUED_BYTES: Final = 32 << 20
 """The limit on the messages of the queued events. A message can quote a whole object."""
+BACKLOG_EVENTS: Final = 64
+"""Pods are throttled while more Events than this wait to be written."""
 CONCURRENT_WRITES: Final = 128
 """Enough for the events of all pods that start while one write is committed."""
 STALL_TIMEOUT: Final = 1.0
@@ -124,6 +127,8 @@ class EventBroadcaster:
         """The event writes that wait until their node can reach the API server again, by node name. Nodes
         without a client of their own share the key "".
         """
+        self._backlog = Backlog(("pods", POD_SYNCS))
+        self._recorded = 0
         self._idle = asyncio.Event()
         self._idle.set()
         self._log = get_logger(__name__)
@@ -161,6 +166,7 @@ class EventBroadcaster:
         if waiting >= self._max_queued or self._queued_bytes >= MAX_QUEUED_BYTES or self._tasks.closed:
             self.dropped += 1
             return
+        self._recorded += 1
         self._queue.append(record)
         self._queued_bytes += len(record.message)
         self._start_writers()
@@ -194,6 +200,16 @@ class EventBroadcaster:
         """Waits until all recorded events have been written or dropped."""
         await self._idle.wait()
 
+    async def give_head_start(self) -> None:
+        """Waits for the events recorded so far, but no longer than a throttle pauses. An event that can't be
+        written must not hold up its component.
+        """
+        recorded = self._recorded
+        for _ in range(MAX_PAUSE_ITERATIONS):
+            if self._recorded - len(self._queue) - len(self._writes) >= recorded:
+                return
+            await asyncio.sleep(0)
+
     async def aclose(self) -> None:
         """Stops writing and drops all pending events."""
         self.dropped += len(self._queue) + len(self._writes)
@@ -220,9 +236,10 @@ class EventBroadcaster:
                             await self._write_latest_event(write)
                         except ConnectionFailedError:
                             self._defer_event_until_reconnect(write, tries=1)
-                if len(self._queue) + len(self._ready_writes) <= self._paused_writers:
+                waiting = len(self._queue) + len(self._ready_writes)
+                self._backlog.report(waiting > BACKLOG_EVENTS)
+                if waiting <= self._paused_writers:
                     return
-                report_backlog("events")
                 self._paused_writers += 1
         finally:
             self._writers -= 1
@@ -362,6 +379,9 @@ class SourceEventRecorder:
         self._broadcaster = broadcaster
         self._actions = actions
         self.source = source
+
+    def give_head_start(self) -> Awaitable[None]:
+        return self._broadcaster.give_head_start()
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
         """Implements ``EventRecorder.event``. Raises ValueError for an unknown event type."""

@@ -7,7 +7,7 @@ objects or pass in invalid ones, so its client uses this transport.
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -15,17 +15,27 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
-from kube.base.concurrency.checkpoints import admit_request
+from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
 
 T = TypeVar("T")
 
+_COPY_COST_MICROSECONDS: Final = 16
+
 
 def deep_copy(obj: T) -> T:
     """Returns a canonical deep copy, made by encoding and decoding the object. Raises DecodeError."""
     return serializer.decode(type(obj), serializer.encode(obj))
+
+
+async def _copy_items(items: Sequence[T]) -> tuple[T, ...]:
+    copies: list[T] = []
+    async for batch in iter_batches_with_checkpoints(items, _COPY_COST_MICROSECONDS):
+        copies += map(deep_copy, batch)
+    return tuple(copies)
 
 
 def _validate_and_copy(obj: T, field_validation: str) -> T:
@@ -51,7 +61,8 @@ class CopyingTransport:
     Without yielding, a program that polls or reopens a watch in a loop would starve the cluster.
     """
 
-    def __init__(self, inner: Transport) -> None:
+    def __init__(self, inner: Transport, backpressure: Backpressure | None = None) -> None:
+        self._backpressure = backpressure or Backpressure()
         self._inner = inner
         self._is_closed = False
 
@@ -63,16 +74,22 @@ class CopyingTransport:
         finally:
             # A webhook's write is not throttled, because a write that has begun waits for it.
             is_write = request.verb not in ("get", "list") and not IS_IN_WEBHOOK.get()
-            await admit_request(self, request.resource.plural, request.subresource, is_write=is_write)
+            await self._backpressure.admit_request(
+                self, request.resource.plural, request.subresource, is_write=is_write
+            )
+        outer = BACKPRESSURE.get()
+        BACKPRESSURE.set(self._backpressure)  # the server handles the request in this task
         try:
             response = await self._inner.call(request)
         except ApiError as error:
             if self._is_closed and error.code == 503:
                 raise ClientClosedError from error
             raise
+        finally:
+            BACKPRESSURE.set(outer)
         if isinstance(response, ObjectList):
             return ObjectList(
-                tuple(map(deep_copy, response.items)),
+                await _copy_items(response.items),
                 response.resource_version,
                 response.continue_,
                 response.remaining_item_count,

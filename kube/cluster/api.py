@@ -166,7 +166,7 @@ class ClusterApiServer:
         from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
 
         transport: Transport = CopyingTransport(
-            LocalTransport(self.loopback.build_external_client_backend(), user)
+            LocalTransport(self.loopback.build_external_client_backend(), user), system.backpressure
         )
         if (tracer := system.causes.tracer) is not None:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kube.api.resources import BUILTIN
 from kube.apimachinery.serializer import DecodeError
 from kube.base.chance import SeededRandom
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.snapshots.contents import PROCESS_LEASE_PREFIXES, SnapshotContents
 from kube.snapshots.snapshot import SnapshotError
 from kube.store.apply import StateSnapshot
@@ -37,6 +38,7 @@ async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) ->
         if not page.more:
             break
         start = page.kvs[-1].key + b"\0"
+        await checkpoint(_PAGE_SIZE)
     leases = {}
     for lease in sorted({kv.lease for kv in keys} - {0}):
         with suppress(LeaseNotFoundError):  # if the lease has just expired, its keys are left out below

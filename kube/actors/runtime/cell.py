@@ -26,6 +26,7 @@ from kube.actors.runtime.turns import MessageDispatcher
 from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
+from kube.base.concurrency.backpressure import BACKPRESSURE
 from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.concurrency.timers import Timer
@@ -109,6 +110,7 @@ class ActorCell:
         """Whether `on_stop` or `on_failure` has been called."""
         self._variables = copy_context()
         self._variables.run(HANDLING.set, Reply(self.mailbox))
+        self._variables.run(BACKPRESSURE.set, self.system.backpressure)
         self.turns = MessageDispatcher(
             self, actor, self.mailbox, self.info, self._variables, stopwatch=self.system.stopwatch
         )

@@ -17,6 +17,7 @@ from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock, get_time_function_for_metrics
+from kube.base.concurrency.backpressure import Backpressure
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.concurrency.timers import TimerScheduler
@@ -56,6 +57,7 @@ class ActorSystem:
         self.loop_scheduler = get_checkpoint_scheduler()
         # If several systems share an event loop, the newest one's stopwatch measures the loop's time slices.
         self.loop_scheduler.stopwatch = self.stopwatch
+        self.backpressure = Backpressure()
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""
         self.hooks = TaskOwner("", on_error=lambda *_: None)

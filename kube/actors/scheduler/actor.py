@@ -24,6 +24,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import Cause
+from kube.base.concurrency.backpressure import POD_CREATIONS, Backlog
 from kube.base.concurrency.timers import Timer
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
@@ -135,6 +136,7 @@ class SchedulerActor(Actor[Message]):
 
     def on_start(self) -> None:
         context = self.context
+        self._backlog = Backlog(("pods", POD_CREATIONS))
         client = TypedClient(self._transport, resources=self._resources)
         self.informers = InformerFactory(context, self._transport, client.resources, detector=self._detector)
         self.core = Scheduler(
@@ -291,6 +293,7 @@ class SchedulerActor(Actor[Message]):
         if self._consulting:
             return
         is_out_of_time = self._schedule_pods()
+        self._backlog.report(is_out_of_time)
         self._metrics.flush_observations()
         self._bindings.start()
         if is_out_of_time:

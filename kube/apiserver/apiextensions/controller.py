@@ -26,7 +26,7 @@ from kube.apiserver.storage.resume import restart_watch
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.checkpoints import THROTTLE_ITERATIONS, report_backlog
+from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.client.typed import TypedClient
@@ -181,11 +181,11 @@ class CrdController:
     async def _write_statuses(self) -> None:
         """Writes statuses sequentially, so that two CRDs cannot both be granted the same name."""
         attempt = 0
+        backlog = Backlog(("customresourcedefinitions",))
         while self._due:
             name = next(iter(self._due))
             del self._due[name]
-            if self._due:
-                report_backlog("controllers", 2 * THROTTLE_ITERATIONS)  # outlasts the write below
+            backlog.report(bool(self._due))
             crd = self._crds.get(name)
             if crd is None or (status := self._compute_status(crd)) is crd.status:
                 continue

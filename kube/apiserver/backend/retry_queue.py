@@ -9,7 +9,7 @@ from contextlib import ExitStack, asynccontextmanager
 from typing import Final
 from weakref import WeakValueDictionary
 
-from kube.base.concurrency.checkpoints import THROTTLE_ITERATIONS, report_backlog
+from kube.base.concurrency.backpressure import Backlog
 
 MAX_UNQUEUED_ATTEMPTS: Final = 2
 """An occasional conflict is retried immediately."""
@@ -24,11 +24,14 @@ class RetryQueue:
         self._locks: WeakValueDictionary[Hashable, asyncio.Lock] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def hold(self, key: Hashable) -> AsyncIterator[None]:
+    async def hold(self, resource: str, key: Hashable) -> AsyncIterator[None]:
         lock = self._locks.setdefault(key, asyncio.Lock())
         await lock.acquire()
         with ExitStack() as held:
+            backlog = Backlog((resource,))
+            backlog.report(True)
+            # The next holder resumes before this callback runs, so no new write slips in between them.
+            held.callback(asyncio.get_running_loop().call_soon, backlog.report, False)
             held.callback(lock.release)
             held.callback(asyncio.get_running_loop().call_later(MAX_HOLD_SECONDS, held.close).cancel)
-            report_backlog("retries", 2 * THROTTLE_ITERATIONS)  # outlasts the holder's read and write
             yield

@@ -129,7 +129,9 @@ class WriteHandler:
             finally:
                 while undo:
                     await undo.pop()()
-        async with self._retries.hold((ctx.resource.storage_prefix, ctx.namespace, ctx.name)):
+        async with self._retries.hold(
+            ctx.resource.plural, (ctx.resource.storage_prefix, ctx.namespace, ctx.name)
+        ):
             return await self.update(target, ctx, change, is_queued=True)
 
     async def _attempt_optimistic_update(

@@ -58,7 +58,7 @@ from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.checkpoints import admit_request
+from kube.base.concurrency.backpressure import get_backpressure
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
@@ -366,7 +366,7 @@ class LimitFilters:
             arrived = self._clock.monotonic()
             deadline = exchange.observation.deadline or arrived + self._timeout
             server_limit, client_limit = self._timeout / 4, (deadline - arrived) * 3 / 4
-            is_admitted = await admit_request(
+            is_admitted = await get_backpressure().admit_request(
                 exchange.user.username,
                 info.resource,
                 info.subresource,

@@ -27,7 +27,7 @@ from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
 from kube.apiserver.storage.interface import StoredEvent
 from kube.base.cause import Tracer
-from kube.base.concurrency.checkpoints import report_backlog
+from kube.base.concurrency.backpressure import BACKPRESSURE, Backlog
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
 from kube.client.interface import Request, WatchFlow, WatchHandle
@@ -129,6 +129,7 @@ class WatchFrameEncoder:
         - `tracer` adds the trace context to plain JSON events.
         - `transcode` converts each JSON event to another format.
         """
+        self.resource = resource
         self.is_websocket = websocket
         self._compression = compression
         self.envelope = GzipEnvelope() if compression == "stream" else None
@@ -321,6 +322,7 @@ class WatchStream:
         self._frames = frames
         self._flusher = flusher
         self._pending: list[StoredEvent] = []
+        self._backlog = Backlog((frames.resource.plural,), BACKPRESSURE.get())
         self._backlog_bytes = 0
         """The size of the events that had to wait, since ``_pending`` was last empty."""
         self._unsent: bytes | memoryview = b""
@@ -380,6 +382,7 @@ class WatchStream:
         self._writer = None
         self._finish = None
         self._pending.clear()
+        self._backlog.report(False)
         self._unsent = b""
         if self._handle is not None:
             self._handle.cancel()
@@ -418,9 +421,9 @@ class WatchStream:
             self.on_connection_lost()
             writer.abort()
             return
+        # A client that reads slowly must not slow down writers.
+        self._backlog.report(bool(pending or self._unsent) and not writer.congested)
         if pending or self._unsent:
-            if written:  # a client that does not read must not slow down writers
-                report_backlog("watches")
             if not writer.congested:
                 self._schedule_flush()
         elif self._ended:

@@ -57,13 +57,14 @@ class Cacher:
         *,
         clock: Clock,
         tasks: TaskOwner,
+        resource: str = "",
         wait_seconds: float = WAIT_SECONDS,
     ) -> None:
         self._zero = objects.zero
         self._clock = clock
         self._cache = WatchCache(prefix, fields, lambda: self._follower.update_cache_empty_flag())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
-        self._history = HistoryReader(self._cache, storage, tasks)
+        self._history = HistoryReader(resource, self._cache, storage, tasks)
         self._watchers = CacheWatcherRegistry(self._cache, self._build_bookmark, self._history.resume)
         self._follower = WatchCacheFeeder(
             storage,

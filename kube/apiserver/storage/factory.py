@@ -70,7 +70,15 @@ class StorageFactory:
             store = self._metrics.instrument_store(self._store, resource.storage_group, resource.plural)
             codec = Codec(resource.objects, LATEST if resource.is_custom else self._features)
             storage = partial(Etcd3Storage, store, prefix, codec, self._leases, transformer)
-            cacher = Cacher(prefix, storage, resource.objects, fields, clock=self._clock, tasks=self._tasks)
+            cacher = Cacher(
+                prefix,
+                storage,
+                resource.objects,
+                fields,
+                clock=self._clock,
+                tasks=self._tasks,
+                resource=resource.plural,
+            )
             self._cachers[prefix] = cacher
             self._named[resource.storage_group, resource.plural] = cacher
         return cacher

@@ -10,7 +10,8 @@ from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import CacheEvent, WatchCache
 from kube.apiserver.storage.watchers import Watcher
-from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints, report_backlog
+from kube.base.concurrency.backpressure import Backlog
+from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import TaskOwner
 from kube.store.errors import CompactedError, StoreError
 from kube.store.kv import EventType
@@ -20,7 +21,8 @@ PAGE_BYTES: Final = 1 << 20
 
 
 class HistoryReader:
-    def __init__(self, cache: WatchCache, storage: Etcd3Storage, tasks: TaskOwner) -> None:
+    def __init__(self, resource: str, cache: WatchCache, storage: Etcd3Storage, tasks: TaskOwner) -> None:
+        self._resource = resource
         self._cache = cache
         self._storage = storage
         self._tasks = tasks
@@ -32,8 +34,13 @@ class HistoryReader:
         Raises ApiError (410) if they are compacted, and StoreError.
         """
         page_bytes = float("inf") if watcher.flow is None else PAGE_BYTES
-        while not watcher.try_stop_catching_up():
-            await self._deliver_page(watcher, page_bytes)
+        backlog = Backlog((self._resource,))
+        try:
+            while not watcher.try_stop_catching_up():
+                await self._deliver_page(watcher, page_bytes)
+                backlog.report(True)
+        finally:
+            backlog.report(False)
 
     def resume(self, watcher: Watcher) -> None:
         """Catches up in the background. An error ends the watch."""
@@ -67,8 +74,6 @@ class HistoryReader:
         events: list[StoredEvent] = []
         async for batch in iter_batches_with_checkpoints(changes, cost=4):
             events += self.share(watcher, watcher.select_past_events(batch))
-        if through < self._cache.revision:
-            report_backlog("watches")
         watcher.deliver_history(events, through)
 
     def _read_cache(self, after: int, page_bytes: float) -> tuple[list[CacheEvent], int]:

@@ -1,8 +1,8 @@
-"""The policy by which all work shares the event loop: finish what has begun before accepting more.
+"""Shares each iteration of the event loop among the kinds of work.
 
-A busy task awaits `checkpoint` before each unit of work, and a client's request awaits `admit_request`. All
-tasks that do the same kind of work share one time slice per event loop iteration. When it is used up, the rest
-wait for later iterations, and their queue has a backlog. The queues that produce its work are then throttled.
+A busy task awaits `checkpoint` before each unit of work. All tasks that do the same kind of work share one time
+slice per iteration. When it is used up, the rest wait for later iterations. A `Throttle` holds back some of
+them further; the module ``backpressure`` decides which.
 
 A task holds nothing after it has passed a checkpoint, so requests that depend on each other can't deadlock.
 """
@@ -11,7 +11,7 @@ import asyncio
 import math
 import time
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextvars import Context, ContextVar
 from itertools import chain, islice, zip_longest
 from typing import Final, Literal, TypeVar
@@ -28,10 +28,8 @@ Queue = Literal[
     "handshakes",
     "watches",
     "requests",
-    "retries",
     "informers",
     "controllers",
-    "pod creations",
     "scheduler",
     "pods",
     "events",
@@ -39,32 +37,21 @@ Queue = Literal[
 ]
 """The kinds of work. "writes" are clients' writes that have not begun, and "requests" is all other work on requests."""
 
-_THROTTLED_BY_BACKLOG: Final[Mapping[Queue, tuple[Queue, ...]]] = {
-    "heartbeats": ("writes",),
-    "handshakes": ("writes",),
-    "watches": ("writes",),
-    "retries": ("writes",),
-    "informers": ("writes",),
-    "controllers": ("writes",),
-    "pod creations": ("writes",),
-    "scheduler": ("writes", "pod creations"),
-    "pods": ("writes", "pod creations"),
-    "events": ("writes", "pods"),
-}
-"""The queues that are throttled while a queue has a backlog."""
-THROTTLE_ITERATIONS: Final = 3
-"""The iterations for which a backlog throttles by default. A write to the store takes as many."""
 MAX_PAUSE_SECONDS: Final = 0.01
 MAX_PAUSE_ITERATIONS: Final = 32
-"""A throttled queue starts one unit of work whenever either limit is reached, so it never starves."""
+"""A throttle admits one unit of work whenever either limit is reached, so nothing starves, and an idle loop is used."""
 MIN_PAUSE_ITERATIONS: Final = 4
 """It pauses at least this long, because one write can cause more work than fits into an iteration."""
-_LONGER_SLICES: Final[Mapping[Queue, int]] = {"events": 3 * SLICE, "writes": 3 * SLICE}
+STUCK_AFTER_PAUSES: Final = 8
+"""A backlog that makes no progress during so many pauses is stuck, and throttles nothing."""
+_LONGER_SLICES: Final[Mapping[Queue, int]] = {
+    "events": 3 * SLICE,
+    "writes": 3 * SLICE,
+    "informers": 3 * SLICE,
+}
 """Writing the Events of a pod takes longer than starting it. The writes of one slice share a commit and a
-watch batch, so a shorter slice would make each write more expensive.
+watch batch, so a shorter slice would make each write more expensive. Informers must keep up with them.
 """
-_HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
-_REQUEST_COST_MICROSECONDS: Final = 125
 _DEADLINE_RESOLUTION_SECONDS: Final = 0.01
 
 DEFAULT_COST_MICROSECONDS: Final = 32
@@ -94,42 +81,6 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
         await scheduler.wait_for_time_slice(cost, queue)
 
 
-async def admit_request(
-    client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float = math.inf
-) -> bool:
-    """Waits until a request from outside the cluster may begin. Returns False if ``max_wait`` seconds pass first.
-
-    Waiting requests are admitted round-robin by client and resource, so a flood delays mostly itself.
-    """
-    queue: Queue = "writes" if is_write else "requests"
-    if (resource, subresource) in _HEARTBEAT_RESOURCES:
-        queue = "heartbeats"
-    scheduler = get_checkpoint_scheduler()
-    if scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue):
-        return True
-    flow = client, resource, subresource
-    return await scheduler.wait_for_time_slice(_REQUEST_COST_MICROSECONDS, queue, flow, max_wait)
-
-
-async def admit_pod_creation(owner: Hashable) -> None:
-    """Waits until a controller may create a pod. Owners are served round-robin.
-
-    One write can ask for thousands of pods, so throttling clients alone would not bound the pods that wait to start.
-    """
-    scheduler = get_checkpoint_scheduler()
-    if not scheduler.may_continue_without_yielding(DEFAULT_COST_MICROSECONDS, "pod creations"):
-        await scheduler.wait_for_time_slice(DEFAULT_COST_MICROSECONDS, "pod creations", owner)
-
-
-def report_backlog(queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
-    """Reports work that waits elsewhere than at a checkpoint, such as in a controller's work queue.
-
-    The report expires after ``iterations`` of the event loop. Repeat it whenever the work makes progress, so
-    that work which is stuck throttles nothing.
-    """
-    get_checkpoint_scheduler().report_backlog(queue, iterations)
-
-
 async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
     """Yields ``items`` in batches, and lets other tasks run between batches. Use it when calling
     ``checkpoint`` for each item would be too slow.
@@ -150,20 +101,38 @@ class _Waiter(Struct, eq=False, gc=False):
     """The time at which the task continues without a time slice."""
 
 
+class Throttle:
+    """Admits one unit of work per pause while it has backlogs."""
+
+    __slots__ = ("__weakref__", "backlogs", "is_paused", "paused_at", "paused_iterations", "pauses")
+
+    def __init__(self) -> None:
+        self.backlogs: dict[Hashable, int] = {}
+        """For each backlog, the value of ``pauses`` when it last made progress."""
+        self.pauses = 0
+        self.is_paused = False
+        self.paused_at = 0.0
+        self.paused_iterations = 0
+
+    def begin_pause(self, now: float) -> None:
+        self.is_paused = True
+        self.paused_at = now
+        self.paused_iterations = 0
+        self.pauses += 1
+        for backlog, progress in tuple(self.backlogs.items()):
+            if self.pauses - progress > STUCK_AFTER_PAUSES:
+                del self.backlogs[backlog]
+
+    def count_iteration(self, now: float) -> None:
+        self.paused_iterations += 1
+        limit = MIN_PAUSE_ITERATIONS if now - self.paused_at >= MAX_PAUSE_SECONDS else MAX_PAUSE_ITERATIONS
+        self.is_paused = bool(self.backlogs) and self.paused_iterations < limit
+
+
 class _EventLoopTimeSlice:
     """The share of an event loop iteration that one kind of work may use, and the tasks that wait for that share."""
 
-    __slots__ = (
-        "began",
-        "entered",
-        "holder",
-        "length",
-        "next_deadline",
-        "pause",
-        "spent",
-        "throttled",
-        "waiting",
-    )
+    __slots__ = ("began", "entered", "holder", "is_contended", "length", "next_deadline", "spent", "waiting")
 
     def __init__(self, length: int) -> None:
         self.length = length
@@ -171,12 +140,12 @@ class _EventLoopTimeSlice:
         """How many times tasks have been allowed to continue past a checkpoint in this event loop iteration."""
         self.spent = 0
         self.began = 0.0
-        self.throttled = 0
-        """The number of iterations for which this queue remains throttled."""
-        self.pause = 0
-        """The number of iterations until the next unit of work may start, if this queue is throttled."""
-        self.waiting: OrderedDict[Hashable, OrderedDict[_Waiter, asyncio.Future[None]]] = OrderedDict()
+        self.waiting: OrderedDict[
+            tuple[Throttle | None, Hashable], OrderedDict[_Waiter, asyncio.Future[None]]
+        ] = OrderedDict()
         """The waiting tasks of each flow, in order of arrival. The flow that was served last is at the end."""
+        self.is_contended = False
+        """Whether tasks wait for this slice, and not only for their throttles."""
         self.next_deadline = math.inf
         """When to look for overdue waiters. This is cheaper than a timer for each waiter."""
         self.holder: asyncio.Task[object] | None = None
@@ -186,16 +155,8 @@ class _EventLoopTimeSlice:
 
     def renew(self, now: float) -> None:
         """Starts a new time slice and wakes waiting tasks."""
-        self.throttled = max(0, self.throttled - 1)
-        self.pause = max(0, self.pause - 1)
-        paused_iterations = MAX_PAUSE_ITERATIONS - self.pause
-        if paused_iterations >= MIN_PAUSE_ITERATIONS and now - self.began >= MAX_PAUSE_SECONDS:
-            self.pause = 0
-        if not self.throttled:
-            # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
-            self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
-        elif not self.pause:
-            self._wake(1)
+        # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
+        self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
         if now >= self.next_deadline:
             self._wake_overdue(now)
         self.entered = 0
@@ -203,10 +164,18 @@ class _EventLoopTimeSlice:
         self.holder = None
 
     def _wake(self, count: int) -> None:
-        rounds = zip_longest(*(flow.values() for flow in islice(self.waiting.values(), count)))
-        for woken in islice(filter(None, chain.from_iterable(rounds)), count):
+        flows = list(islice(self._iter_runnable_flows(), count))
+        self.is_contended = bool(flows)
+        for woken in islice(filter(None, chain.from_iterable(zip_longest(*flows))), count):
             if not woken.done():
                 woken.set_result(None)
+
+    def _iter_runnable_flows(self) -> Iterator[Iterable[asyncio.Future[None]]]:
+        for (throttle, _), flow in self.waiting.items():
+            if throttle is None or not throttle.backlogs:
+                yield flow.values()
+            elif not throttle.is_paused:
+                yield islice(flow.values(), 1)
 
     def _wake_overdue(self, now: float) -> None:
         earliest = math.inf
@@ -231,35 +200,42 @@ class CheckpointScheduler:
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
         """The current time slice of each kind of work, such as "requests"."""
+        self._paused: list[Throttle] = []
+        self._is_renewing = False
         self._context = Context()
 
-    def may_continue_without_yielding(self, cost: int, queue: Queue) -> bool:
+    def may_continue_without_yielding(
+        self, cost: int, queue: Queue, throttle: Throttle | None = None
+    ) -> bool:
         """Returns whether the caller may continue in the current time slice. If not, it must yield to the
         event loop before trying again.
         """
         found = self._slices.get(queue) or self._add_time_slice(queue)
-        if found.waiting and (found.holder is None or found.holder is not asyncio.current_task(self._loop)):
+        if (
+            found.waiting
+            and found.is_contended
+            and (found.holder is None or found.holder is not asyncio.current_task(self._loop))
+        ):
             return False
-        if self._try_charge_time_slice(found, cost):
-            return True
-        self.report_backlog(queue)
-        return False
-
-    def report_backlog(self, queue: Queue, iterations: int = THROTTLE_ITERATIONS) -> None:
-        """Throttles the queues that produce the work of ``queue``."""
-        for producer in _THROTTLED_BY_BACKLOG.get(queue, ()):
-            found = self._slices.get(producer) or self._add_time_slice(producer)
-            found.throttled = max(found.throttled, iterations)
+        return self._try_charge_time_slice(found, cost, throttle)
 
     async def wait_for_time_slice(
-        self, cost: int, queue: Queue, flow: Hashable = None, max_wait: float = math.inf
+        self,
+        cost: int,
+        queue: Queue,
+        throttle: Throttle | None = None,
+        client: Hashable = None,
+        max_wait: float = math.inf,
     ) -> bool:
         """Waits in ``queue`` until an event loop iteration has enough time left for work of this ``cost``.
-        Returns False if ``max_wait`` seconds pass first.
+        Clients are served round-robin. Returns False if ``max_wait`` seconds pass first.
 
         Call this after `may_continue_without_yielding` has returned False.
         """
         found = self._slices[queue]
+        if throttle is None or not throttle.is_paused:
+            found.is_contended = True
+        flow = throttle, client
         waiting = found.waiting.setdefault(flow, OrderedDict())
         waiter = _Waiter(self.stopwatch() + max_wait)
         found.next_deadline = min(found.next_deadline, waiter.deadline)
@@ -267,7 +243,7 @@ class CheckpointScheduler:
             while True:
                 woken = waiting[waiter] = self._loop.create_future()
                 await woken
-                if self._try_charge_time_slice(found, cost):
+                if self._try_charge_time_slice(found, cost, throttle):
                     is_long = len(waiting) > _SHORT_QUEUE_LENGTH
                     found.holder = None if is_long else asyncio.current_task(self._loop)
                     found.waiting.move_to_end(flow)
@@ -280,32 +256,37 @@ class CheckpointScheduler:
                 del found.waiting[flow]
 
     def _add_time_slice(self, queue: Queue) -> _EventLoopTimeSlice:
-        if not self._slices:
+        if not self._is_renewing:
+            self._is_renewing = True
             self._loop.call_soon(self._renew_time_slices, context=self._context)
         found = self._slices[queue] = _EventLoopTimeSlice(_LONGER_SLICES.get(queue, SLICE))
         return found
 
-    def _try_charge_time_slice(self, found: _EventLoopTimeSlice, cost: int) -> bool:
-        if found.throttled and found.pause:
+    def _try_charge_time_slice(
+        self, found: _EventLoopTimeSlice, cost: int, throttle: Throttle | None
+    ) -> bool:
+        if throttle is not None and throttle.is_paused:
             return False
         if not found.entered:
             found.began = self.stopwatch()
-            found.pause = MAX_PAUSE_ITERATIONS
         elif found.spent + cost > found.length or self.stopwatch() >= found.began + found.length / 1e6:
             return False
         found.entered += 1
         found.spent += cost
+        if throttle is not None and throttle.backlogs:
+            throttle.begin_pause(self.stopwatch())
+            self._paused.append(throttle)
         return True
 
     def _renew_time_slices(self) -> None:
-        self._slices = {
-            queue: found for queue, found in self._slices.items() if found.waiting or found.throttled
-        }
-        if not self._slices:
+        if self._paused:
+            for throttle in self._paused:
+                throttle.count_iteration(self.stopwatch())
+            self._paused = [throttle for throttle in self._paused if throttle.is_paused]
+        self._slices = {queue: found for queue, found in self._slices.items() if found.waiting}
+        self._is_renewing = bool(self._slices or self._paused)
+        if not self._is_renewing:
             return
-        for queue, found in tuple(self._slices.items()):
-            if found.waiting:
-                self.report_backlog(queue)
         for found in self._slices.values():
             found.renew(self.stopwatch())
         self._loop.call_soon(self._renew_time_slices, context=self._context)

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.concurrency.checkpoints import admit_pod_creation
+from kube.base.concurrency.backpressure import get_backpressure
 from kube.client.cache.lister import Lister
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
@@ -135,7 +135,7 @@ class WriteRecordingTransport:
     async def _send_and_record_write(self, request: Request) -> Any:
         writes = _CURRENT.get()
         if request.verb == "create" and request.resource.plural == "pods" and not request.subresource:
-            await admit_pod_creation(writes)
+            await get_backpressure().admit_pod_creation(writes)
         if self._is_stopped():
             await asyncio.get_running_loop().create_future()
         if writes is None:

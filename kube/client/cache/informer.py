@@ -37,6 +37,8 @@ class Informer(SharedInformer[T]):
     block. A failed request is logged, kept in ``error``, and retried.
     """
 
+    _events_per_checkpoint = 1
+
     @accept_chance_as_rng
     def __init__(
         self,

@@ -40,6 +40,9 @@ class SharedInformer(Generic[T]):
     With ``latest=True``, the initial list is never stale.
     """
 
+    _events_per_checkpoint = 16
+    """A checkpoint costs more than a built-in listener."""
+
     def __init__(
         self,
         transport: Transport,
@@ -175,9 +178,8 @@ class SharedInformer(Generic[T]):
                 if done is not None:
                     await done
         self._notifications += 1
-        # Call `checkpoint` only every 16 events, because it costs more than handling an event.
-        if self._notifications % 16 == 0:
-            await checkpoint(128, "informers")
+        if self._notifications % self._events_per_checkpoint == 0:
+            await checkpoint(8 * self._events_per_checkpoint, "informers")
 
     @staticmethod
     async def _call_listener(listener: Listener[T], old: T | None, new: T | None) -> None:

@@ -13,8 +13,9 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.backpressure import get_backpressure
 from kube.base.concurrency.timers import Timer
+from kube.client.event_broadcaster import SourceEventRecorder
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import PodWorkerHost
@@ -30,9 +31,6 @@ from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
-_SYNC_COST_MICROSECONDS: Final = 250
-_EVENT_WRITE_ITERATIONS: Final = 3
-"""The event loop iterations in which a recorded Event is proposed, committed and sent to watchers."""
 
 
 class PodWorkerLifecycleStage(Enum):
@@ -84,7 +82,7 @@ class PodWorker:
 
     async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await checkpoint(_SYNC_COST_MICROSECONDS, "pods")
+            await get_backpressure().admit_pod_sync()
             self._dirty = False
             self.cancel_timer()
             try:
@@ -165,11 +163,10 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
-            if self.pod.status.phase == "Pending":
-                # Clients expect the Event "Started" before the pod is Ready. It only gets a head start,
-                # because an Event that can't be written must not delay its pod.
-                for _ in range(_EVENT_WRITE_ITERATIONS):
-                    await asyncio.sleep(0)
+            if self.pod.status.phase == "Pending" and isinstance(node.recorder, SourceEventRecorder):
+                await (
+                    node.recorder.give_head_start()
+                )  # clients expect the Event "Started" before the pod is Ready
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
