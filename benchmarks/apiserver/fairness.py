@@ -5,6 +5,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from benchmarks.harness import Report
 from kube import Cluster, Informer
 
 WRITERS = 16
@@ -94,8 +95,15 @@ NEIGHBOURS = {
 }
 
 
-async def measure(neighbour: str, size: int) -> Writers:
+async def run_trial(neighbour: str, size: int) -> Writers:
     async with Cluster(nodes=size // 100 + 1) as cluster:
         writers = Writers(cluster)
         await NEIGHBOURS[neighbour](writers, size)
     return writers
+
+
+def measure(report: Report, size: int) -> None:
+    for neighbour in NEIGHBOURS:
+        writers = asyncio.run(run_trial(neighbour, size))
+        report.row(f"Secrets beside {neighbour}", "1/s", better="more").samples.append(writers.rate)
+        report.row(f"{neighbour} beside Secrets, cpu", "s").samples.append(writers.seconds)

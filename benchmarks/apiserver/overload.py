@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from itertools import count, islice, pairwise
 
-from benchmarks.apiserver import backpressure
+from benchmarks.apiserver import backpressure, fairness
 from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
 from benchmarks.apiserver.load import Caller, Generator
 from benchmarks.apiserver.recording import Watcher, Watchers
@@ -41,7 +41,7 @@ UNREAD, LARGE = 40, 200_000
 
 
 def add_options(parser: Parser) -> None:
-    rows = (*backpressure.LOADS, *LOADS, "watcher")
+    rows = (*backpressure.LOADS, "fairness", *LOADS, "watcher")
     parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
     transports = backpressure.TRANSPORTS
     parser.option("--transports", list(transports), "how the administrator writes", choices=transports)
@@ -188,6 +188,10 @@ def stalled_watcher(report: Report, target: Target, options: Namespace) -> None:
 def run(report: Report, options: Namespace) -> None:
     require_linux()
     for row in options.rows:
+        if row == "fairness":
+            for _ in report.runs(options.runs, row):
+                fairness.measure(report, max(1, round(fairness.PODS * options.scale)))
+            continue
         if row in backpressure.LOADS:
             for transport in options.transports:
                 for _ in report.runs(options.runs, f"{row}, {transport}"):

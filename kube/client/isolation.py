@@ -6,8 +6,9 @@ objects or pass in invalid ones, so its client uses this transport.
 """
 
 import asyncio
+import pickle
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
-from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.checkpoints import get_checkpoint_scheduler, iter_batches_with_checkpoints
 from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
@@ -29,6 +30,26 @@ _COPY_COST_MICROSECONDS: Final = 16
 def deep_copy(obj: T) -> T:
     """Returns a canonical deep copy, made by encoding and decoding the object. Raises DecodeError."""
     return serializer.decode(type(obj), serializer.encode(obj))
+
+
+async def wait_for_time_to_convert(source: T) -> T:
+    """Keeps thousands of concurrent writes from converting their manifests in one event loop iteration.
+
+    Returns ``source`` as it was at the call, because its owner may change it during the wait. Only a plain
+    dict or string waits, because saving anything else costs as much as converting it.
+    """
+    scheduler = get_checkpoint_scheduler()
+    if type(source) not in (dict, str) or scheduler.may_continue_without_yielding(
+        _COPY_COST_MICROSECONDS, "writes"
+    ):
+        return source
+    try:
+        saved = pickle.dumps(source)
+    except Exception:  # noqa: BLE001  # the conversion explains a value that does not belong in a manifest
+        return source
+    flow = IS_IN_WEBHOOK.get(), isinstance(source, dict) and str(source.get("kind"))
+    await scheduler.wait_for_time_slice(_COPY_COST_MICROSECONDS, "writes", None, flow)
+    return cast("T", pickle.loads(saved))  # noqa: S301  # saved above
 
 
 async def _copy_items(items: Sequence[T]) -> tuple[T, ...]:

@@ -138,10 +138,11 @@ async def watch_until_predicate_holds(
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
-    if len(waiting) == 1:  # select by name, as a kubelet may watch only its own objects
-        ((namespace, name),) = waiting
+    # A kubelet may watch only its own objects, and others need not receive all objects of the kind.
+    if len({name for _, name in waiting}) == 1:
+        namespace, name = next(iter(waiting))
         options = RequestOptions(field_selector=fields.equality_selector("metadata.name", name))
-        request = replace(request, namespace=namespace, options=options)
+        request = replace(request, namespace=namespace if len(waiting) == 1 else "", options=options)
     retries, was_accepted = WatchRetrier(), False
     while waiting:
         try:

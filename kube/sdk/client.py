@@ -54,6 +54,7 @@ from kube.client.events import (
 )
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, Request, RequestOptions, Transport, Verb
+from kube.client.isolation import wait_for_time_to_convert
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
@@ -368,6 +369,7 @@ class Client(TypedClient):
         it. ``field_manager`` defaults to ``kube-actors``, or to the controller's name inside a
         ``Controller``.
         """
+        source = await wait_for_time_to_convert(source)
         patch = partial(
             self._patch_target,
             type="apply",
@@ -1112,6 +1114,7 @@ class Client(TypedClient):
         subresource: str = "",
         **_: Any,
     ) -> Any:
+        obj = await wait_for_time_to_convert(obj)
         warnings: list[str] = []
         body, unknown = None, None
         if models.is_kubernetes_client_model(obj):

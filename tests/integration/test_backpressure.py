@@ -11,11 +11,12 @@ import pytest
 from benchmarks.cluster.scaling_workloads import manifest, pod, workload
 from kube import Client, Cluster, Operator, Webhook
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
+from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.backend.retry_queue import MAX_HOLD_SECONDS, RetryQueue
 from kube.apiserver.storage import etcd3
 from kube.base.clock import LoopClock
-from kube.base.concurrency.checkpoints import report_backlog
+from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.cost import SLICE
 from kube.client import wait
 from kube.client.http import limiter, transport
@@ -23,6 +24,7 @@ from kube.simulation.loop import run
 from kube.store.apply import StateMachine
 from kube.store.member import Member
 from tests.apiserver.wire import served
+from tests.base.concurrency.test_checkpoints import iterations
 from tests.store.waiting import until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -85,18 +87,67 @@ def test_each_pod_has_its_started_event_before_it_is_ready():
     run(main())
 
 
-async def keep_backlog(seconds_per_iteration: float) -> None:
+@pytest.mark.long
+def test_a_rollout_does_not_throttle_the_writes_of_secrets():
+    async def main() -> None:
+        async with new_cluster(10) as cluster:
+            client, replica_set = cluster.client, workload("ReplicaSet", 0)
+            replica_set["spec"]["replicas"] = 1000
+            await client.create(replica_set)
+            async with client.watch("pods", field_selector="status.phase=Running") as events:
+                for _ in range(100):
+                    await anext(events)
+            await asyncio.gather(*(client.create(manifest("v1", "Secret", n)) for n in range(200)))
+            assert len(await client.list("pods", field_selector="status.phase=Running")) < 600
+
+    run(main())
+
+
+def test_concurrent_writes_send_their_manifest_as_it_was_at_the_call():
+    shared = manifest("v1", "ConfigMap", 0)
+
+    async def create(client, number: int):
+        shared["metadata"]["name"] = f"map-{number}"
+        return (await client.create(shared)).metadata.name
+
+    async def main() -> list[str]:
+        async with new_cluster(0) as cluster:
+            return await asyncio.gather(*(create(cluster.client, number) for number in range(500)))
+
+    assert run(main()) == [f"map-{number}" for number in range(500)]
+
+
+def test_a_large_gather_and_a_large_list_are_copied_over_many_iterations(monkeypatch):
+    copies = []
+    encode = serializer.encode
+    monkeypatch.setattr(serializer, "encode", lambda obj: copies.append(None) or encode(obj))
+
+    async def write_and_list(client) -> None:
+        await asyncio.gather(*(client.create(manifest("v1", "ConfigMap", n)) for n in range(1500)))
+        await client.list("configmaps")
+
+    async def main() -> None:
+        async with new_cluster(0) as cluster:
+            counts = list(map(len, await iterations(copies, [write_and_list(cluster.client)])))
+            assert sum(counts) >= 4500
+            assert max(counts) < 1000
+
+    run(main())
+
+
+async def keep_backlog(cluster, seconds_per_iteration: float) -> None:
+    backlog = Backlog(["configmaps"], cluster.system.backpressure)
     while True:
-        report_backlog("pods")
+        backlog.report(True)
         asyncio.get_running_loop()._now += seconds_per_iteration
         await asyncio.sleep(0)
 
 
 def test_writes_wait_during_a_backlog_while_reads_pass_and_none_times_out():
     async def main() -> None:
-        async with served() as (_, connect), asyncio.TaskGroup() as tasks:
+        async with served() as (cluster, connect), asyncio.TaskGroup() as tasks:
             assert await connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", 999)) == 201
-            busy = tasks.create_task(keep_backlog(0.5))  # one write per iteration would take 100 s
+            busy = tasks.create_task(keep_backlog(cluster, 0.5))  # one write per iteration would take 100 s
             writes = [connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", n)) for n in range(200)]
             await writes[2]
             assert await connect("admin").send("GET", f"{MAPS}/unit-999") == 200
@@ -109,9 +160,9 @@ def test_writes_wait_during_a_backlog_while_reads_pass_and_none_times_out():
 
 def test_writes_with_a_short_timeout_get_429_instead_of_overtaking_others():
     async def main() -> None:
-        async with served() as (_, connect), asyncio.TaskGroup() as tasks:
+        async with served() as (cluster, connect), asyncio.TaskGroup() as tasks:
             assert await connect("admin").send("POST", MAPS, manifest("v1", "ConfigMap", 999)) == 201
-            busy = tasks.create_task(keep_backlog(0.02))
+            busy = tasks.create_task(keep_backlog(cluster, 0.02))
             objects = [manifest("v1", "ConfigMap", n) for n in range(100)]
             codes = await asyncio.gather(
                 *(connect("admin").send("POST", f"{MAPS}?timeout=2s", obj) for obj in objects)
@@ -132,7 +183,7 @@ def test_the_first_list_of_a_resource_waits_while_its_cache_loads_on_a_busy_loop
         async with new_cluster(0) as cluster, asyncio.TaskGroup() as tasks:
             for number in range(100):
                 await cluster.client.create(manifest("v1", "Event", number, involvedObject={"name": "a"}))
-            busy = tasks.create_task(keep_backlog(0.2))
+            busy = tasks.create_task(keep_backlog(cluster, 0.2))
             assert len(await cluster.client.list("events", label_selector="unit")) == 100
             busy.cancel()
 
@@ -160,7 +211,12 @@ def test_a_retry_that_hangs_delays_the_next_only_briefly():
     async def main() -> float:
         loop, queue = asyncio.get_running_loop(), RetryQueue()
         began = loop.time()
-        async with asyncio.timeout(60), queue.hold("object"), queue.hold("other"), queue.hold("object"):
+        async with (
+            asyncio.timeout(60),
+            queue.hold("pods", "object"),
+            queue.hold("pods", "other"),
+            queue.hold("pods", "object"),
+        ):
             return loop.time() - began
 
     assert run(main()) == pytest.approx(MAX_HOLD_SECONDS)
@@ -173,7 +229,7 @@ def test_the_write_of_an_embedded_webhook_does_not_wait_behind_throttled_writes(
     async def main() -> None:
         operator = Operator(webhooks=[Webhook(ConfigMap, validate=validate, label_selector="unit")])
         async with new_cluster(0) as cluster, operator.running(cluster.client), asyncio.TaskGroup() as tasks:
-            busy = tasks.create_task(keep_backlog(0.05))
+            busy = tasks.create_task(keep_backlog(cluster, 0.05))
             await asyncio.gather(*(cluster.client.create(manifest("v1", "ConfigMap", n)) for n in range(100)))
             busy.cancel()
             assert len(await cluster.client.list(ConfigMap, label_selector="unit")) == 100

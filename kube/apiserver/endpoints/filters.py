@@ -58,7 +58,7 @@ from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.backpressure import get_backpressure
+from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
@@ -337,6 +337,7 @@ class LimitFilters:
         self._flows = flows
         self._metrics = metrics
         self._clock = clock
+        self._backpressure = get_backpressure()
         self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
 
     async def apply_timeout(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
@@ -361,12 +362,16 @@ class LimitFilters:
         gets 429, because it would otherwise overtake the others. This precedes flow control, so that waiting
         writes occupy no seats.
         """
+        if (
+            BACKPRESSURE.get() is not self._backpressure
+        ):  # the listener was opened outside of the server's actor
+            BACKPRESSURE.set(self._backpressure)
         info = exchange.info
         if info.verb not in _READ_VERBS and info.is_resource_request:
             arrived = self._clock.monotonic()
             deadline = exchange.observation.deadline or arrived + self._timeout
             server_limit, client_limit = self._timeout / 4, (deadline - arrived) * 3 / 4
-            is_admitted = await get_backpressure().admit_request(
+            is_admitted = await self._backpressure.admit_request(
                 exchange.user.username,
                 info.resource,
                 info.subresource,

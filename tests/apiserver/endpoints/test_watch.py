@@ -15,6 +15,7 @@ from kube.apiserver.endpoints import watch as watch_module
 from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
 from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
+from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.metrics import Counter
 from kube.client.interface import Request, RequestOptions
@@ -525,6 +526,7 @@ async def test_a_watch_that_ends_before_its_stream_is_opened_is_still_told():
 
 @pytest.mark.parametrize("is_reading", [True, False])
 async def test_only_a_watcher_that_reads_can_throttle_writes(is_reading):
+    BACKPRESSURE.set(backpressure := Backpressure())
     stream, writer = new_stream(), Writer()
     writer.congested = not is_reading
     stream.on_opened(writer, writer.finish)
@@ -533,6 +535,9 @@ async def test_only_a_watcher_that_reads_can_throttle_writes(is_reading):
     stream.flush()
     scheduler = get_checkpoint_scheduler()
     scheduler.stopwatch = lambda: 0.0
-    admitted = sum(scheduler.may_continue_without_yielding(1, "writes") for _ in range(5))
+    admitted = sum(
+        scheduler.may_continue_without_yielding(1, "writes", backpressure.get_throttle("configmaps"))
+        for _ in range(5)
+    )
     assert admitted == (1 if is_reading else 5)
     stream.on_connection_lost()

@@ -10,13 +10,10 @@ import pytest
 
 from kube.base.concurrency.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
-    MAX_PAUSE_ITERATIONS,
     Queue,
-    admit_request,
     checkpoint,
     get_checkpoint_scheduler,
     iter_batches_with_checkpoints,
-    report_backlog,
 )
 from kube.base.concurrency.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
 from kube.base.concurrency.offload import offload
@@ -130,71 +127,3 @@ def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
     references = asyncio.run(main())
     gc.collect()
     assert [each() for each in references] == [None, None]
-
-
-async def write(done: list[Any], client: str, resource: str = "pods") -> None:
-    await admit_request(client, resource, "", is_write=True)
-    done.append(f"{client} {resource}")
-
-
-def test_during_a_backlog_writes_get_their_minimum_share_by_turns_and_leases_pass():
-    done: list[str] = []
-
-    async def start_pod() -> None:
-        await checkpoint(SLICE, "pods")
-        done.append("started")
-
-    pods = [start_pod() for _ in range(4 * MAX_PAUSE_ITERATIONS - 8)]
-    flood = [write(done, "flood") for _ in range(100)]
-    found = run(iterations(done, [*pods, *flood, write(done, "other"), write(done, "flood", "leases")]))
-    during = [name for each in found[: len(pods)] for name in each if name != "started"]
-    assert during == ["flood pods", "flood leases", "flood pods", "other pods", "flood pods"]
-    assert len(found) < len(pods) + 10
-
-
-def test_a_backlog_that_makes_no_progress_stops_throttling():
-    done: list[str] = []
-
-    async def main() -> list[list[str]]:
-        report_backlog("watches")
-        await asyncio.sleep(1)
-        return await iterations(done, [write(done, "a") for _ in range(20)])
-
-    assert len(run(main())) == 1
-
-
-def test_slow_iterations_do_not_admit_a_write_each():
-    done: list[str] = []
-
-    async def reconcile() -> None:
-        await checkpoint(SLICE, "controllers")
-        asyncio.get_running_loop()._now += 0.05
-        done.append("reconciled")
-
-    found = run(
-        iterations(done, [*(reconcile() for _ in range(40)), *(write(done, "a") for _ in range(100))])
-    )
-    assert 9 <= sum(each.count("a pods") for each in found[:40]) <= 11
-
-
-def test_throttled_writes_begin_at_their_own_deadlines_wherever_they_wait():
-    began: dict[float, float] = {}
-
-    async def reconcile() -> None:
-        await checkpoint(SLICE, "controllers")
-        asyncio.get_running_loop()._now += 0.01
-
-    async def limited_write(max_wait: float) -> None:
-        loop = asyncio.get_running_loop()
-        arrived = loop.time()
-        await admit_request("a", "pods", "", is_write=True, max_wait=max_wait)
-        began[max_wait] = loop.time() - arrived
-
-    backlog = [*(reconcile() for _ in range(200)), *(write([], "a") for _ in range(100))]
-    run(iterations([], [*backlog, *map(limited_write, (1.0, 0.25, 0.5))]))
-    assert began == pytest.approx({0.25: 0.25, 0.5: 0.5, 1.0: 1.0}, abs=0.03)
-
-
-def test_without_a_backlog_the_writes_of_64_clients_share_an_iteration():
-    done: list[str] = []
-    assert len(run(iterations(done, [write(done, str(client)) for client in range(64)]))) == 1
