@@ -12,6 +12,7 @@ from unittest.mock import patch
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.base.clock import LoopClock
+from kube.base.concurrency.backpressure import BACKPRESSURE
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.cluster import Cluster
 
@@ -98,6 +99,7 @@ async def served() -> AsyncIterator[tuple[Cluster, Callable[[str], Wire]]]:
         assert instance is not None
         await instance._bootstrap.ensure_flow_control()  # as a server does that listens
         await asyncio.sleep(1)
+        BACKPRESSURE.set(cluster.system.backpressure)  # as in the server's actor
         tasks = TaskOwner("connections")
         shared = SharedHttpServerState(instance._create_http_server().handler, clock, tasks)
         try:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.concurrency.backpressure import get_backpressure
+from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.kubelet import events
@@ -54,6 +54,7 @@ class PodWorker:
         self._node = node
         self._manager = manager
         self._host = host
+        self._backpressure = get_backpressure()
         self._runtime = PodRuntime(pod, node)
         self._written: PodStatus | None = None
         """The status that was last written, or is being written."""
@@ -81,8 +82,9 @@ class PodWorker:
             self._host.start(self._run_worker_loop(), self.pod.metadata.name)
 
     async def _run_worker_loop(self) -> None:
+        BACKPRESSURE.set(self._backpressure)  # a task that a timer starts has an empty context
         while self._dirty:
-            await get_backpressure().admit_pod_sync()
+            await self._backpressure.admit_pod_sync()
             self._dirty = False
             self.cancel_timer()
             try:
