@@ -228,13 +228,18 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
     """Converts a LabelSelector. None matches nothing, and {} matches everything. Raises SelectorError."""
     if selector is None:
         return NOTHING
-    terms = [new_requirement(key, EQUALS, (value,)) for key, value in selector.match_labels.items()]
+    terms = list(map(_build_equality, selector.match_labels.items()))
     for expression in selector.match_expressions:
         operator = _OPERATOR_BY_API_NAME.get(expression.operator)
         if operator is None:
             raise SelectorError(f'"{expression.operator}" is not a valid label selector operator')
         terms.append(new_requirement(expression.key, operator, expression.values))
     return Selector(terms) if terms else EVERYTHING
+
+
+@memoize(4096)
+def _build_equality(label: tuple[str, str]) -> Requirement:
+    return new_requirement(label[0], EQUALS, label[1:])
 
 
 def parse_selector_or_match_nothing(selector: LabelSelector | None) -> Selector:

@@ -21,7 +21,7 @@ from kube.api.resources.objects import without_equal_fields
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.json.text import JsonTree, json_type_name, parse_json
 from kube.apimachinery.managedfields import structural
-from kube.apimachinery.managedfields.fieldsets import FieldSet
+from kube.apimachinery.managedfields.fieldsets import FieldTree
 from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.updater import RemovedVersionError
 from kube.apimachinery.meta.struct import EMPTY_MAP
@@ -203,18 +203,9 @@ class CustomObjectHandler(ObjectHandler):
     def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # only built-in kinds use this argument
         return {**tree, "apiVersion": self.api_version}
 
-    def replaced_fields_finder(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # custom resources have no fast path
-        return None
-
-    def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Returns the fields that differ between two objects, as JSON. If the CRD has a conversion webhook,
-        returns both objects in full, because any field may affect the conversion.
-        """
-        return (
-            encode((old, new))
-            if self.is_converted_by_webhook
-            else b"".join(self.encode_differing_fields(old, new))
-        )
+    def diff(self, old: Any, new: Any, ignored: FieldTree) -> tuple[FieldTree, FieldTree]:
+        left, right = ({**non_metadata_fields(each), "metadata": each.metadata} for each in (old, new))
+        return super().diff(left, right, ignored)
 
     def encode_differing_fields(self, old: Any, new: Any) -> tuple[bytes, bytes]:
         left, right = non_metadata_fields(old), non_metadata_fields(new)

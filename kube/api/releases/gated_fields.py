@@ -72,7 +72,7 @@ def _build_field_tree(
     return known[key]
 
 
-def _has_set_field(obj: Any, steps: tuple[_FieldNode, ...]) -> bool:
+def _has_set_field(obj: Any, steps: Collection[_FieldNode]) -> bool:
     for step in steps:
         value = getattr(obj, step.attribute)
         if value is None or value == step.default:
@@ -162,8 +162,18 @@ class FieldMatcher:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
         self._steps = _build_field_tree(package, kind.__name__, wanted, {})
 
-    def occur_in(self, obj: Any) -> bool:
-        return _has_set_field(obj, self._steps)
+    def occur_in(self, obj: Any, old: Any = None) -> bool:
+        """Skips the top-level fields that ``obj`` shares with ``old``."""
+        if old is None:
+            return _has_set_field(obj, self._steps)
+        return _has_set_field(
+            obj,
+            [
+                step
+                for step in self._steps
+                if getattr(obj, step.attribute) is not getattr(old, step.attribute)
+            ],
+        )
 
     def find_paths(self, obj: Any) -> list[str]:
         return [path for _, path in _find_set_fields(obj, self._steps, "")]

@@ -1,21 +1,21 @@
 """Decodes, defaults, converts and compares the objects of a resource."""
 
-from collections.abc import Callable, Iterable
-from functools import cache, partial
+from collections.abc import Iterable
+from functools import cache
 from importlib import import_module
 from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from kube.api.changes import find_changed_value_paths
 from kube.api.defaults import apply_defaults, get_defaulter
 from kube.api.merge_schema import get_builtin_merge_schema
 from kube.api.patch_schema import go_package_and_type_name, patch_schema
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_OBJECTS, MAX_OBJECTS_OF_PODS
 from kube.apimachinery.json.text import JsonTree, parse_json
-from kube.apimachinery.managedfields.fieldsets import FieldSet
+from kube.apimachinery.managedfields.diff import diff_objects
+from kube.apimachinery.managedfields.fieldsets import FieldTree
 from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
@@ -153,21 +153,9 @@ class ObjectHandler:
         """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
         return self.to_json_tree(self.convert_to_handler_version(source.decode(encode(tree))))
 
-    @cached_property
-    def replaced_fields_finder(self) -> Callable[[Any, Any], FieldSet | None]:
-        """A function that compares two objects and returns the fields whose values changed. It returns None
-        if a field was added or removed.
-        """
-        return partial(find_changed_value_paths, self.merge_schema)
-
-    def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Returns JSON with the old and new values of the fields that differ. Identical changes give
-        identical bytes.
-        """
-        pairs = zip(old.__struct_fields__, astuple(old), astuple(new), strict=True)
-        return encode(
-            {name: (left, right) for name, left, right in pairs if left is not right and left != right}
-        )
+    def diff(self, old: Any, new: Any, ignored: FieldTree) -> tuple[FieldTree, FieldTree]:
+        """See ``diff_objects``."""
+        return diff_objects(self.merge_schema, old, new, ignored)
 
     def encode_differing_fields(self, old: Any, new: Any) -> tuple[bytes, bytes]:
         """Encodes both objects as JSON, omitting the fields that are equal."""

@@ -7,7 +7,7 @@ cached, because many objects have the same set of fields.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any, Final
 
 import msgspec
@@ -20,10 +20,12 @@ from kube.base.concurrency.cost import charge_loop_work_budget, sort_in_chunks
 
 Path = tuple[str, ...]
 FieldSet = frozenset[Path]
+FieldTree = dict[str, Any]
+"""A set of fields as nested dicts, as in ``fieldsV1``."""
 
 EMPTY: Final[FieldSet] = frozenset()
 _SORT_ORDER_BY_PREFIX: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
-_SELF_MEMBER_KEY: Final = "."
+SELF_MEMBER_KEY: Final = "."
 _CACHE_SIZE: Final = 1024
 _MEMORY_PER_ENCODED_BYTE: Final = 8
 """The approximate bytes of memory that a decoded field set takes per byte of ``fieldsV1`` JSON."""
@@ -49,7 +51,7 @@ def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  #
 
 @memoize(_CACHE_SIZE, 8 << 20, lambda text: _MEMORY_PER_ENCODED_BYTE * len(text))
 def encode_fields_v1(fields: FieldSet) -> msgspec.Raw:
-    data = _ENCODE(_sort_fields_tree(_to_nested_dicts(fields)))
+    data = _ENCODE(_sort_fields_tree(to_field_tree(fields)))
     if not (known := _get_field_set_cache_slot(data)):
         known.append(fields)
     return msgspec.Raw(data)
@@ -59,7 +61,7 @@ _ENCODE: Final = msgspec.json.Encoder().encode
 """A JSON encoder that keeps dict keys in insertion order instead of sorting them."""
 
 
-def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
+def to_field_tree(fields: Iterable[Path]) -> dict[str, Any]:
     """Converts field paths to nested dicts, as in ``fieldsV1``. If both a path and paths below it are given,
     its dict gets the extra key ``.``.
     """
@@ -69,31 +71,80 @@ def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
         for element in path[:-1]:
             below = node.get(element)
             if not below:
-                below = node[element] = {} if below is None else {_SELF_MEMBER_KEY: _LEAF}
+                below = node[element] = {} if below is None else {SELF_MEMBER_KEY: LEAF}
             node = below
-        if below := node.setdefault(path[-1], _LEAF):
-            below[_SELF_MEMBER_KEY] = _LEAF
+        if below := node.setdefault(path[-1], LEAF):
+            below[SELF_MEMBER_KEY] = LEAF
     return root
 
 
-_LEAF: Final[dict[str, Any]] = {}
+LEAF: Final[dict[str, Any]] = {}
 """The empty dict shared by all leaves of a ``fieldsV1`` tree."""
+_ONLY_SELF: Final[FieldTree] = {SELF_MEMBER_KEY: LEAF}
+"""The long form of a leaf."""
 
 
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
-    keys = sort_in_chunks(tuple(tree))
+    return {key: _sort_fields_tree(below) if (below := tree[key]) else LEAF for key in sort_elements(tree)}
+
+
+def sort_elements(elements: Collection[str]) -> Collection[str]:
+    """Returns path elements in upstream's order."""
+    if len(elements) < 2:
+        return elements
+    keys = sort_in_chunks(tuple(elements))
     # List items (`i:`, `k:`, `v:`) come after `.` and the field names (`f:`), and have a special order among themselves.
-    if len(keys) > 1 and keys[-2][0] in "ikv":
-        keys = sort_in_chunks(keys, _element_sort_key)
-    return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}
+    return sort_in_chunks(keys, _element_sort_key) if keys[-2][0] in "ikv" else keys
 
 
+def encode_field_tree(tree: FieldTree) -> msgspec.Raw:
+    """Encodes a sorted tree. Equal results share their memory."""
+    return _intern_raw(_ENCODE(tree))
+
+
+@memoize(_CACHE_SIZE)
+def _intern_raw(data: bytes) -> msgspec.Raw:
+    return msgspec.Raw(data)
+
+
+def add_to_field_tree(tree: FieldTree, added: FieldTree) -> FieldTree:
+    """Returns the union of two sorted trees, which is ``tree`` itself if it has all the fields already."""
+    union = tree
+    for element, below in added.items():
+        held = tree.get(element)
+        if held == below:
+            continue
+        merged = below if held is None else add_to_field_tree(held or _ONLY_SELF, below or _ONLY_SELF)
+        if merged is not held:
+            union = dict(tree) if union is tree else union
+            union[element] = merged
+    return union if len(union) == len(tree) else {key: union[key] for key in sort_elements(union)}
+
+
+def remove_from_field_tree(tree: FieldTree, removed: FieldTree) -> FieldTree:
+    """Returns the difference of two trees, which is ``tree`` itself if they have no field in common."""
+    rest = tree
+    for element, below in removed.items():
+        if element not in tree:
+            continue
+        held = tree[element] or _ONLY_SELF
+        left = LEAF if tree[element] == below else remove_from_field_tree(held, below or _ONLY_SELF)
+        if left is not held:
+            rest = dict(tree) if rest is tree else rest
+            if left:
+                rest[element] = LEAF if left == _ONLY_SELF else left
+            else:
+                del rest[element]
+    return rest
+
+
+@memoize(_CACHE_SIZE)
 def _element_sort_key(element: str) -> tuple[Any, ...]:
     """Returns the sort key of a path element. The key is a flat tuple, because many nested tuples would cause
     long garbage collection pauses.
     """
-    if element == _SELF_MEMBER_KEY:
+    if element == SELF_MEMBER_KEY:
         return (-1,)
     kind, text = element[0], element[2:]
     if kind == "k":
@@ -141,14 +192,14 @@ def _collect_field_paths(tree: JsonTree, path: Path, found: list[Path]) -> None:
     if not isinstance(tree, dict):
         raise ValueError(f"expected an object at {format_path(path)}")  # noqa: TRY004  # bad data, not a bug
     for key, below in tree.items():
-        if key == _SELF_MEMBER_KEY:
+        if key == SELF_MEMBER_KEY:
             continue
         element = _canonicalize_path_element(key)
         if element is None:
             continue
         at = (*path, element)
         _collect_field_paths(below, at, found)
-        if not below or _SELF_MEMBER_KEY in below:
+        if not below or SELF_MEMBER_KEY in below:
             found.append(at)
 
 

@@ -10,10 +10,19 @@ from collections.abc import Iterable
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.conflicts import build_apply_conflict_error
-from kube.apimachinery.managedfields.fieldsets import FieldSet, decode_fields_v1, encode_fields_v1
+from kube.apimachinery.managedfields.fieldsets import (
+    FieldSet,
+    FieldTree,
+    add_to_field_tree,
+    decode_fields_v1,
+    encode_field_tree,
+    encode_fields_v1,
+    remove_from_field_tree,
+)
 from kube.apimachinery.managedfields.last_applied import client_side_applied_fields, with_last_applied
 from kube.apimachinery.managedfields.updater import (
     ConflictsError,
@@ -25,6 +34,7 @@ from kube.apimachinery.managedfields.updater import (
 )
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import Time
+from kube.base.concurrency.cost import charge_loop_work_budget
 
 APPLY: Final = "Apply"
 UPDATE: Final = "Update"
@@ -36,9 +46,7 @@ _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _KUBECTL: Final = "kubectl"
 _CURRENT: Final = FieldManagerIdentity("current-operation", "")
 
-_OWNER_UID_KEY_PREFIX: Final = b'"k:{\\"uid\\":\\"'
-_UID_LENGTH: Final = 36
-_OWNER_UID_KEY_SUFFIX: Final = b'\\"}"'
+_decode_field_tree: Final = msgspec.json.Decoder(FieldTree).decode
 
 Entries = tuple[ManagedFieldsEntry, ...]
 
@@ -48,7 +56,7 @@ RESET_MANAGED_FIELDS: Final[Entries] = (ManagedFieldsEntry(),)
 ``[]`` is decoded as ``[{}]`` too. Otherwise it would look like an omitted field.
 """
 
-_NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
+NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
     [("f:apiVersion",), ("f:kind",), ("f:metadata",)]
     + [
         ("f:metadata", f"f:{name}")
@@ -156,45 +164,49 @@ class FieldManager:
         self._version = api_version
         self._subresource = subresource
 
-    def try_update_timestamp_only(
-        self, entries: Entries, changed: FieldSet, manager: str, now: Time
-    ) -> Entries | None:
-        """If the manager is the only owner of all changed fields, returns the entries with its timestamp
-        updated. Otherwise returns None.
-
-        This is a fast path that gives the same result as ``update``.
-        """
-        changed = self._updater.keep(changed)
-        if not changed:
-            return entries
-        own = (manager or "unknown", UPDATE, self._version, self._subresource)
-        found = None
+    def record_changes(
+        self, entries: Entries, changed: FieldTree, removed: FieldTree, manager: str, now: Time
+    ) -> Entries:
+        """Gives the same result as ``update``, for fewer than ``MAX_UPDATERS`` entries in this API version."""
+        manager = manager or "unknown"
+        own = changed
+        own_encoded = None
+        updated = []
         for entry in entries:
-            # The owner's UID is not needed: a change to an owner reference never takes this fast path.
-            fields = _decode_fields_without_owner_uid(bytes(entry.fields_v1))
-            if fields is None:
-                return None
-            if entry.api_version != self._version:
-                return None
-            if (entry.manager, entry.operation, entry.api_version, entry.subresource) == own:
-                if not changed <= fields:
-                    return None
-                found = entry
-            elif not changed.isdisjoint(fields):
-                return None
-        if found is None:
-            return None
-        renewed = msgspec.structs.replace(found, time=now)
-        if len(entries) == 1:
-            return (renewed,)
-        return sort_entries([renewed if entry is found else entry for entry in entries])
+            charge_loop_work_budget(len(entry.fields_v1))
+            held = _decode_field_tree(entry.fields_v1)
+            fields = remove_from_field_tree(held, removed) if removed else held
+            if changed and (entry.manager, entry.subresource, entry.operation) == (
+                manager,
+                self._subresource,
+                UPDATE,
+            ):
+                own = add_to_field_tree(fields, changed)
+                own_encoded = entry.fields_v1 if own is held else None
+            elif fields := remove_from_field_tree(fields, changed):
+                updated.append(
+                    entry if fields is held else replace(entry, fields_v1=encode_field_tree(fields))
+                )
+        if own:
+            updated.append(
+                ManagedFieldsEntry(
+                    manager=manager,
+                    operation=UPDATE,
+                    api_version=self._version,
+                    time=now,
+                    fields_type="FieldsV1",
+                    fields_v1=own_encoded or encode_field_tree(own),
+                    subresource=self._subresource,
+                )
+            )
+        return sort_entries(updated)
 
     def update(self, state: ManagedFieldsState, trees: Trees, manager: str, now: Time) -> ManagedFieldsState:
         owner = FieldManagerIdentity(manager or "unknown", UPDATE, self._version, self._subresource)
         owners = self._updater.update(state.owners, trees, _CURRENT)
         current = owners.pop(_CURRENT, None)
         after = state.with_owners(owners)
-        if current is not None and (fields := current.fields - _NEVER_OWNED_FIELDS):
+        if current is not None and (fields := current.fields - NEVER_OWNED_FIELDS):
             held = owners.get(owner)
             owners[owner] = OwnedFields(
                 fields if held is None else fields | held.fields, self._version, False
@@ -250,7 +262,7 @@ class FieldManager:
         after = state.with_owners(owners)
         if owner in owners:
             owned = owners[owner]
-            fields = owned.fields - _NEVER_OWNED_FIELDS
+            fields = owned.fields - NEVER_OWNED_FIELDS
             if fields:
                 owners[owner] = owned._replace(fields=fields)
             else:
@@ -260,21 +272,6 @@ class FieldManager:
         if manager == _KUBECTL:
             merged = with_last_applied(merged, config)
         return merged, after
-
-
-def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1`` value without its owner reference's UID, or returns None if it is malformed."""
-    try:
-        # Without the UID, similar objects such as node Leases share one cache entry.
-        return decode_fields_v1(_strip_owner_uid(text))
-    except ValueError:
-        return None
-
-
-def _strip_owner_uid(fields: bytes) -> bytes:
-    before, reference, after = fields.partition(_OWNER_UID_KEY_PREFIX)
-    rest = after[_UID_LENGTH:]
-    return before + reference + rest if rest.startswith(_OWNER_UID_KEY_SUFFIX) else fields
 
 
 def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:

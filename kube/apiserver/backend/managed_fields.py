@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
 from kube.api.releases.features import LATEST, EnabledFeatureGates
@@ -13,7 +14,10 @@ from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_li
 from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import InvalidListItemError
+from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, exclude_fields, to_field_tree
 from kube.apimachinery.managedfields.manager import (
+    MAX_UPDATERS,
+    NEVER_OWNED_FIELDS,
     RESET_MANAGED_FIELDS,
     Entries,
     FieldManager,
@@ -21,9 +25,12 @@ from kube.apimachinery.managedfields.manager import (
     ManagedFieldsState,
 )
 from kube.apimachinery.managedfields.schema import SchemaNode
-from kube.apimachinery.managedfields.transitions import ManagedFieldsUpdateCache
-from kube.apimachinery.managedfields.updater import ManagedFieldsUpdater, RemovedVersionError
-from kube.apimachinery.meta.accessor import ApiObject, with_metadata
+from kube.apimachinery.managedfields.updater import (
+    ManagedFieldsUpdater,
+    RemovedVersionError,
+    reconcile_field_set,
+)
+from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, time_from_unix_seconds
@@ -38,13 +45,9 @@ from kube.apiserver.registry.given_lists import (
     pop_explicit_empty_lists,
 )
 from kube.apiserver.registry.metadata import with_managed_fields
-from kube.apiserver.registry.reset_fields import keep_all_fields, reset_fields_filter
+from kube.apiserver.registry.reset_fields import keep_all_fields, list_reset_fields, reset_fields_filter
 from kube.base.cache import memoize
-from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
-
-_REMEMBERED_OBJECTS: Final = 4
-_MAX_REMEMBERED_BYTES: Final = 32 * 1024
 
 
 class _KindVersionConverter:
@@ -117,14 +120,14 @@ class ManagedFieldsTracker:
             self._versions, self._version, keep, keep if is_same_elsewhere else keep_all_fields
         )
         self._manager = FieldManager(updater, self._version, subresource)
-        has_status = "status" in self._objects.zero.__struct_fields__
-        self._resets_status = has_status and not keep(frozenset((("f:status",),)))
-        self._transitions = ManagedFieldsUpdateCache()
-        """Caches how updates change managedFields, because many pods get the same status updates."""
-        self._cached_entries_for_content = memoize(256)(self._compute_initial_managed_fields)
-        """Caches the managedFields entries of new objects with identical content."""
-        self._recently_created: tuple[tuple[ApiObject, Entries], ...] = ()
-        """Objects whose entries the next ones may share, such as the pods of one template and their Events."""
+        self._ignored = None
+        """The fields that these writes never own. If it is None, only the general algorithm applies."""
+        if (reset := list_reset_fields(resource, subresource, features)) is not None:
+            self._ignored = to_field_tree(
+                reset | exclude_fields(NEVER_OWNED_FIELDS - {("f:metadata",)}, reset)
+            )
+        self._is_custom = resource.is_custom
+        self._fits_schema = memoize(256)(self._check_against_schema)
 
     def record_write(self, old: ApiObject | None, new: ApiObject, manager: str, now: float) -> ApiObject:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
@@ -139,50 +142,7 @@ class ManagedFieldsTracker:
             return with_managed_fields(
                 new, self.record_write(old, cleared, manager, now).metadata.managed_fields
             )
-        return (
-            self.record_create(new, manager, now)
-            if old is None
-            else self.record_update(old, new, manager, now)
-        )
-
-    def record_create(self, new: ApiObject, manager: str, now: float) -> ApiObject:
-        """Returns ``new`` with a managedFields entry for its creator."""
-        meta = new.metadata
-        if meta.managed_fields:
-            return self.record_update(None, new, manager, now)
-        entries = self._get_initial_managed_fields(new)
-        if not entries:
-            return new
-        entry = replace(entries[0], manager=manager or entries[0].manager, time=time_from_unix_seconds(now))
-        return with_metadata(new, "managed_fields", (entry,))
-
-    def _get_initial_managed_fields(self, new: Any) -> Entries:
-        """Returns the managedFields entry for a new object. The caller fills in the manager name and the time."""
-        if self._resets_status:  # this write cannot own status fields, so don't process them
-            new = replace(new, status=self._objects.zero.status)
-        # Ownership depends on which fields are set, not on their values.
-        recent = self._recently_created
-        for index, (other, entries) in enumerate(recent):
-            if self._objects.replaced_fields_finder(other, new) is not None:
-                if index:  # similar objects come in bursts
-                    self._recently_created = (recent[index], *recent[:index], *recent[index + 1 :])
-                return entries
-        data = encode(_without_system_fields(new))
-        entries = self._cached_entries_for_content(data)
-        if len(data) <= _MAX_REMEMBERED_BYTES:
-            self._recently_created = ((new, entries), *self._recently_created[: _REMEMBERED_OBJECTS - 1])
-        return entries
-
-    def _compute_initial_managed_fields(self, data: bytes) -> Entries:
-        """Computes the managedFields entry for a new object with this encoded content."""
-        charge_loop_work_budget(len(data))
-        trees = self._empty_object_as_json, parse_json(data)
-        try:
-            return self._manager.update(
-                ManagedFieldsState(), lambda _: trees, "", time_from_unix_seconds(0)
-            ).to_entries()
-        except (InvalidListItemError, RecursionError):  # leave the malformed object for validation to reject
-            return ()
+        return self.record_update(old, new, manager, now)
 
     def record_update(
         self, old: ApiObject | None, new: ApiObject, manager: str, now: float, given: Sequence[ListPath] = ()
@@ -195,41 +155,36 @@ class ManagedFieldsTracker:
         held: Entries = () if old is None else old.metadata.managed_fields
         wanted: Entries = new.metadata.managed_fields
         before = self._objects.zero if old is None else old
-        left, right = before, new
-        if before.metadata is not new.metadata:
-            left, right = _without_system_fields(before), _without_system_fields(new)
         time = time_from_unix_seconds(now)
-        if given or not held or not (self._subresource or not wanted or wanted == held):
+        is_usual = not given and (held or old is None) and (self._subresource or not wanted or wanted == held)
+        entries = self._try_record_diff(held, before, new, manager, time) if is_usual else None
+        if entries is None:
             state = self._initial_managed_fields_state(held, wanted)
             if old is not None and not state.owners:
                 return with_managed_fields(new, ())
-            return with_managed_fields(
-                new, self._managed_fields_after_update(state, left, right, manager, time, given=given)
-            )
-        return with_managed_fields(new, self._update_managed_fields_cached(held, left, right, manager, time))
+            left, right = _without_system_fields(before), _without_system_fields(new)
+            entries = self._managed_fields_after_update(state, left, right, manager, time, given=given)
+        return with_managed_fields(new, entries)
 
-    def _update_managed_fields_cached(
-        self, held: Entries, left: Any, right: Any, manager: str, time: Time
-    ) -> Entries:
-        """Returns the managedFields entries after an update from ``left`` to ``right``.
+    def _try_record_diff(self, held: Entries, old: Any, new: Any, manager: str, time: Time) -> Entries | None:
+        """Returns the entries after an ordinary write, or None if it needs the general algorithm."""
+        if self._ignored is None or len(held) >= MAX_UPDATERS:
+            return None
+        try:
+            for entry in held:
+                if entry.api_version != self._version:
+                    return None
+                if self._is_custom and not self._fits_schema(bytes(entry.fields_v1)):
+                    return None
+            changed, removed = self._objects.diff(old, new, self._ignored)
+            return self._manager.record_changes(held, changed, removed, manager, time)
+        except (ValueError, msgspec.DecodeError, RecursionError):
+            return None
 
-        Results are cached. Don't use this method if the request sets managedFields.
-        """
-        changed = self._objects.replaced_fields_finder(left, right)
-        entries = (
-            None if changed is None else self._manager.try_update_timestamp_only(held, changed, manager, time)
-        )
-        if entries is not None:
-            return entries
-        return self._transitions.get_or_compute(
-            held,
-            self._objects.encode_changes(left, right),
-            manager,
-            time,
-            lambda at: self._managed_fields_after_update(
-                self._initial_managed_fields_state(held, held), left, right, manager, at
-            ),
-        )
+    def _check_against_schema(self, fields_v1: bytes) -> bool:
+        """Returns False if the CRD has made a field atomic since a manager wrote its parts."""
+        fields = decode_fields_v1(fields_v1)
+        return reconcile_field_set(self._objects.merge_schema, fields) is fields
 
     def _managed_fields_after_update(
         self,

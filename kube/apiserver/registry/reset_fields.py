@@ -75,20 +75,24 @@ _WRITABLE_FIELD_PATTERNS: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
 
 def reset_fields_filter(resource: Resource, subresource: str, features: EnabledFeatureGates) -> Filter:
     """Returns a filter that removes the fields that writes to this resource or subresource cannot change."""
+    excluded = list_reset_fields(resource, subresource, features)
+    if excluded is None:
+        return partial(_keep_matching_fields, _WRITABLE_FIELD_PATTERNS[resource.group_resource, subresource])
+    return partial(_exclude_fields, excluded) if excluded else keep_all_fields
+
+
+def list_reset_fields(resource: Resource, subresource: str, features: EnabledFeatureGates) -> FieldSet | None:
+    """Returns None if they are all fields but a few."""
     key = (resource.group_resource, subresource)
     if key in _WRITABLE_FIELD_PATTERNS:
-        return partial(_keep_matching_fields, _WRITABLE_FIELD_PATTERNS[key])
+        return None
     if key == ("servicecidrs.networking.k8s.io", "") and "ServiceCIDRStatusFieldWiping" not in features:
-        return keep_all_fields
-    excluded = _RESET_FIELD_OVERRIDES.get(key)
-    if excluded is None:
-        if subresource == "status":
-            excluded = frozenset((_SPEC,) if key[0] in _STATUS_MAY_CHANGE_METADATA else (_SPEC, _METADATA))
-        elif subresource or resource.subresource("status") is None:
-            return keep_all_fields
-        else:
-            excluded = frozenset((_STATUS,))
-    return partial(_exclude_fields, excluded)
+        return frozenset()
+    if key in _RESET_FIELD_OVERRIDES:
+        return _RESET_FIELD_OVERRIDES[key]
+    if subresource == "status":
+        return frozenset((_SPEC,) if key[0] in _STATUS_MAY_CHANGE_METADATA else (_SPEC, _METADATA))
+    return frozenset() if subresource or resource.subresource("status") is None else frozenset((_STATUS,))
 
 
 def metadata_for_status_update(resource: Resource, new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:

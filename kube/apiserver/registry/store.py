@@ -170,7 +170,7 @@ class Store:
         if self._is_custom:
             return new
         fields = gated_fields.disabled_field_matcher(new.__class__, ctx.features)
-        return fields.drop_from(new, old) if fields.occur_in(new) else new
+        return fields.drop_from(new, old) if fields.occur_in(new, old) else new
 
     def warnings_on_create(self, ctx: Context, new: ApiObject) -> Sequence[str]:
         own = self.strategy.warnings_on_create(ctx, new)

@@ -166,29 +166,6 @@ def test_an_update_that_removes_a_field_takes_it_from_its_owners():
     assert thing.owners == {"a1": ".text"}
 
 
-@pytest.mark.parametrize(
-    ("manager", "changes", "is_quick"),
-    [
-        ("u", {"text": "y"}, True),
-        ("u", {"port": 2}, False),
-        ("a", {"text": "y"}, False),
-        ("n", {"text": "y"}, False),
-        ("u", {}, True),
-    ],
-    ids=["its own field", "a field of another", "an applier as updater", "a new manager", "nothing"],
-)
-def test_new_values_of_ones_own_fields_only_renew_the_time(manager, changes, is_quick):
-    thing = Thing()
-    thing.apply("a", port=1)
-    thing.update("u", port=1, text="x")
-    before, changed = thing.state.to_entries(), frozenset(("f:spec", f"f:{name}") for name in changes)
-    quick = thing.fields.try_update_timestamp_only(
-        before, changed, manager, time_from_unix_seconds(thing.now + 1)
-    )
-    thing.update(manager, **{"port": 1, "text": "x", **changes})
-    assert quick == (thing.state.to_entries() if is_quick else None)
-
-
 def test_the_oldest_updaters_share_an_entry():
     thing = Thing()
     thing.apply("a", text="x")

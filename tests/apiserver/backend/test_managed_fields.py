@@ -1,17 +1,22 @@
-"""Pods of one template get the managed fields that a computation without memory finds for each of them."""
+"""The diff of structs gives the managed fields that the general algorithm gives."""
 
 import random
+from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
+from msgspec import Raw, inspect
 from msgspec.structs import replace
 
-from kube.api.resources import build_builtin_resource_table
+from kube.api.resources import BUILTIN, build_builtin_resource_table
 from kube.api.types import core_v1 as v
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.managedfields.compare import compare_objects
-from kube.apimachinery.managedfields.fieldsets import decode_fields_v1
+from kube.apimachinery.managedfields.diff import UnusualChangeError, diff_objects
+from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, encode_field_tree, encode_fields_v1
+from kube.apimachinery.managedfields.schema import DEDUCED
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.conversions import WebhookConversions
@@ -56,23 +61,110 @@ def status(chance: random.Random, number: int, now: int) -> v.PodStatus:
     )
 
 
-@pytest.mark.parametrize("seed", range(4))
-def test_cached_changes(seed):
-    """Every third pod goes through the same changes."""
-    shared = fields()
-    for number in range(24):
-        chance = random.Random(seed * 3 + number % 3)
-        pod = v.Pod(metadata=ObjectMeta(name=f"p{number}", labels={"a": "b"}))
-        pod = shared.record_create(pod, "kube-controller-manager", 0)
-        pod = replace(pod, metadata=replace(pod.metadata, uid="u"))
-        for now in (0, 1, 1, 2, 3):
-            new, manager = (
-                replace(pod, status=status(chance, number, now)),
-                chance.choice(("kubelet", "other")),
+STRINGS = ("", "a", "a b", "b", "10", "9", 'é"<')
+
+
+def generate_json(rng: random.Random, depth: int = 0) -> object:
+    if depth < 3 and rng.random() < 0.6:
+        return {key: generate_json(rng, depth + 1) for key in rng.sample(STRINGS[:4], rng.randrange(4))}
+    return rng.choice((1, True, 1.0, None, "a", [], [1], [True], [{"a": 1}]))
+
+
+def mutate(rng: random.Random, kind: inspect.Type, value, depth: int = 0):
+    """Returns a value of the type that shares most parts with ``value``, which may be None."""
+    match kind:
+        case inspect.UnionType():
+            return mutate(rng, rng.choice((kind.types[0], *kind.types)), value, depth)
+        case inspect.StructType(cls=cls) if (
+            cls.__module__.endswith("flowcontrol_v1") and "Condition" in cls.__name__
+        ):
+            # Only these items can lack their key. The diff does not look for that in a status that it skips.
+            return cls(type=rng.choice("ab"), reason=rng.choice(STRINGS))
+        case inspect.StructType():
+            value = value or kind.cls()
+            chosen = [
+                each for each in kind.fields if each.name not in ("managed_fields", "kind", "api_version")
+            ]
+            chosen = rng.sample(chosen, min(len(chosen), max(0, 6 - depth)))
+            return replace(
+                value,
+                **{
+                    each.name: mutate(rng, each.type, getattr(value, each.name), depth + 1) for each in chosen
+                },
             )
-            found = shared.record_update(pod, new, manager, now)
-            assert found == fields().record_update(pod, new, manager, now)
-            pod = found
+        case inspect.VarTupleType():
+            items = [each for each in (*(value or ()), None, None) if rng.random() < 0.6]
+            return tuple(
+                each if each and rng.random() < 0.5 else mutate(rng, kind.item_type, each, depth)
+                for each in items
+            )
+        case inspect.DictType():
+            kept = {key: each for key, each in (value or {}).items() if rng.random() < 0.7}
+            return kept | {
+                key: mutate(rng, kind.value_type, None, depth + 1)
+                for key in rng.sample(STRINGS, rng.randrange(3))
+            }
+        case inspect.RawType():
+            return Raw(encode(generate_json(rng)))
+    scalars = {
+        inspect.StrType: STRINGS,
+        inspect.IntType: (0, 9, 10),
+        inspect.BoolType: (False, True),
+        inspect.BytesType: (b"", b"a"),
+    }
+    return rng.choice(scalars.get(type(kind), (value if rng.random() < 0.5 else None,)))
+
+
+def check_against_general_algorithm(resource, change, rng: random.Random) -> None:
+    table = build_builtin_resource_table()
+    pairs = []
+    for subresource in ("", "status") if resource.subresource("status") else ("",):
+        usual, general = (
+            ManagedFieldsTracker(table, resource, resource, subresource, None) for _ in range(2)
+        )
+        general._ignored = None
+        usual._manager.record_changes = Mock(wraps=usual._manager.record_changes)
+        pairs.append((usual, general))
+    for _ in range(12):
+        old = None
+        for now in range(6):
+            usual, general = rng.choice(pairs) if old else pairs[0]
+            arguments = old, change(old or resource.objects.zero), rng.choice(("a", "b", "")), now // 2
+            old = usual.record_write(*arguments)
+            assert encode(old.metadata.managed_fields) == encode(
+                general.record_write(*arguments).metadata.managed_fields
+            )
+    assert sum(usual._manager.record_changes.call_count for usual, _ in pairs) >= 12
+
+
+@pytest.mark.parametrize(
+    "resource", [each for each in BUILTIN if each.stored], ids=lambda each: "/".join(each.gvr)
+)
+def test_random_changes_of_a_built_in_kind_agree_with_the_general_algorithm(resource):
+    rng = random.Random(resource.plural)
+    kind = inspect.type_info(type(resource.objects.zero))
+
+    def change(old):
+        while True:
+            with suppress(ValueError):  # such as an invalid quantity
+                return mutate(rng, kind, old)
+
+    check_against_general_algorithm(resource, change, rng)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_random_changes_of_untyped_json_agree_with_the_general_algorithm(seed):
+    rng = random.Random(seed)
+    compared = 0
+    for _ in range(100):
+        old, new = ({"spec": generate_json(rng), "status": generate_json(rng, 3)} for _ in range(2))
+        with suppress(UnusualChangeError):
+            changed, removed = map(encode_field_tree, diff_objects(DEDUCED, old, new))
+            expected = compare_objects(DEDUCED, old, new)
+            assert changed == encode_fields_v1(expected.added | expected.modified)
+            assert removed == encode_fields_v1(expected.removed)
+            compared += 1
+    assert compared >= 5
 
 
 @pytest.mark.parametrize(
@@ -88,55 +180,11 @@ def test_cached_changes(seed):
 def test_created_roles(rules, labels, expected):
     """The rules of a role have one owner together, so that their content makes no difference."""
     shared = fields("rbac.authorization.k8s.io/v1", "ClusterRole", "")
-    shared.record_create(ClusterRole(rules=(PolicyRule(verbs=("list",)),)), "m", 0)
-    role = shared.record_create(
-        ClusterRole(metadata=ObjectMeta(name="r", labels=labels), rules=rules), "m", 0
+    shared.record_write(None, ClusterRole(rules=(PolicyRule(verbs=("list",)),)), "m", 0)
+    role = shared.record_write(
+        None, ClusterRole(metadata=ObjectMeta(name="r", labels=labels), rules=rules), "m", 0
     )
     assert "".join(bytes(entry.fields_v1).decode() for entry in role.metadata.managed_fields) == expected
-
-
-def some(chance: random.Random, **fields: tuple[object, ...]) -> dict[str, object]:
-    """About half of the fields, each with one of its values."""
-    return {name: chance.choice(values) for name, values in fields.items() if chance.random() < 0.5}
-
-
-def metadata(chance: random.Random) -> ObjectMeta:
-    texts = {"a": "1"}, {"a": ""}, {"a": "1", "b": "2"}, {}
-    owners = ((OwnerReference(api_version="v1", kind="Pod", name="p", uid=uid),) for uid in "ab")
-    rare = {"finalizers": (("a/b",), ("c/d",)), "owner_references": (*owners, ())}
-    found = some(chance, labels=texts, annotations=texts, generate_name=("x", "y"), uid=("u",))
-    return ObjectMeta(**found | (some(chance, **rare) if chance.random() < 0.2 else {}))
-
-
-def event(chance: random.Random) -> v.Event:
-    found = some(
-        chance,
-        message=("a", "b", ""),
-        count=(0, 1, 2),
-        source=(v.EventSource(component="c"), v.EventSource(component="d", host="h"), v.EventSource()),
-        involved_object=(v.ObjectReference(kind="Pod"), v.ObjectReference(name="n"), v.ObjectReference()),
-        series=(v.EventSeries(), v.EventSeries(count=1)),
-        first_timestamp=("2026-01-01T00:00:00Z", None),
-    )
-    return v.Event(metadata=metadata(chance), **found)
-
-
-def config_map(chance: random.Random) -> v.ConfigMap:
-    data = {"a": "1"}, {"a": "2"}, {"b": ""}, {}
-    binary = {"a": b"1"}, {"c": b""}
-    return v.ConfigMap(
-        metadata=metadata(chance),
-        **some(chance, data=data, binary_data=binary, immutable=(True, False, None)),
-    )
-
-
-@pytest.mark.parametrize("make", [event, config_map])
-def test_created_objects_of_one_shape(make):
-    chance = random.Random(1)
-    shared = fields("v1", type(make(chance)).__name__, "")
-    for _ in range(300):
-        obj = make(chance)
-        assert shared.record_create(obj, "m", 0) == fields("v1", obj.kind, "").record_create(obj, "m", 0)
 
 
 def test_elements_of_sets():
@@ -144,7 +192,7 @@ def test_elements_of_sets():
     shared = fields("v1", "Node", "")
     for number in range(3):
         ranges = f"10.0.{number}.0/24", f"10.0.{2 - number}.0/24"
-        node = shared.record_create(v.Node(spec=v.NodeSpec(pod_cidrs=ranges[:1])), "m", 0)
+        node = shared.record_write(None, v.Node(spec=v.NodeSpec(pod_cidrs=ranges[:1])), "m", 0)
         spec = v.NodeSpec(pod_cidrs=ranges, provider_id=f"test://{ranges[0]}")
         node = shared.record_update(node, replace(node, spec=spec), "other", 1)
         owned = b"".join(bytes(entry.fields_v1) for entry in node.metadata.managed_fields).decode()
@@ -160,7 +208,7 @@ def test_renewals_of_owned_objects(uid):
     lease = Lease(
         metadata=ObjectMeta(owner_references=(owner,)), spec=LeaseSpec(renew_time="2026-01-01T00:00:00Z")
     )
-    lease = leases.record_create(lease, "kubelet", 0)
+    lease = leases.record_write(None, lease, "kubelet", 0)
     (created,) = lease.metadata.managed_fields
     renewed = leases.record_update(
         lease, replace(lease, spec=LeaseSpec(renew_time="2026-01-01T00:00:10Z")), "kubelet", 10
@@ -176,15 +224,20 @@ def test_renewals_of_owned_objects(uid):
     assert reference in bytes(second.fields_v1).decode()
 
 
+def some(chance: random.Random, **fields: tuple[object, ...]) -> dict[str, object]:
+    """About half of the fields, each with one of its values."""
+    return {name: chance.choice(values) for name, values in fields.items() if chance.random() < 0.5}
+
+
 def test_first_statuses():
-    """Pods of one template share what their first status does to managed fields, but each has its own address."""
+    """Each pod's manager owns that pod's own address."""
     shared, schema = fields(), build_builtin_resource_table().by_api_version("v1", "Pod").objects.merge_schema
     for number in range(30):
         chance, now = random.Random(number % 5), number // 10
         pod = v.Pod(
             metadata=ObjectMeta(labels={"a": "b"}), status=v.PodStatus(phase="Pending", qos_class="Burstable")
         )
-        pod = fields(subresource="").record_create(pod, "creator", 0)
+        pod = fields(subresource="").record_write(None, pod, "creator", 0)
         first = replace(
             status(chance, number, now),
             **some(chance, qos_class=("Burstable", "BestEffort"), message=("m",), reason=("",)),
