@@ -28,8 +28,9 @@ async def connect(pod: PodProgram, name: str, port: int) -> aiohttp.ClientSessio
     host, port = await pod.address(name, port)
     return aiohttp.ClientSession(
         f"http://{host}:{port}",
-        # A Service balances connections, so an open connection would stay with one pod.
-        connector=aiohttp.TCPConnector(force_close=True),
+        # A Service balances connections, so an open connection would stay with one pod. A cached IP
+        # would outlast the database's pod.
+        connector=aiohttp.TCPConnector(force_close=True, use_dns_cache=False),
         timeout=aiohttp.ClientTimeout(total=TIMEOUT_SECONDS),
     )
 
