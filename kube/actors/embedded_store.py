@@ -2,21 +2,24 @@
 
 import asyncio
 import os
+import re
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final, cast
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember, start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, StallTolerantClock, SystemClock
-from kube.base.concurrency.tasks import finish_despite_cancellation
+from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.errors import ListenError, require_address
 from kube.base.on_demand import LazyModule
 from kube.base.paths import pin_path
+from kube.etcd.client.config import Etcd3Config, parse_url
 from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
+from kube.store.client import StoreClient
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.wal.syncer import ThreadedIoExecutor
@@ -27,9 +30,12 @@ if TYPE_CHECKING:
 else:
     directories = LazyModule("kube.store.wal.directory")
 
+_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
+_COMPACTION_PERIOD_SECONDS: Final = 1.0
+
 
 class EmbeddedStore(LocalStore):
-    """The ``kube.store.Store`` that ``open_store`` yields. Its members are numbered from 1."""
+    """A ``kube.store.StoreClient`` whose store runs in this process. Its members are numbered from 1."""
 
     def __init__(
         self, system: ActorSystem, config: StoreConfig, rng: SeededRandom, directory: "StoreDirectory | None"
@@ -63,36 +69,90 @@ class EmbeddedStore(LocalStore):
 
 @asynccontextmanager
 async def open_store(
-    data_dir: str | os.PathLike[str] | None = None,
+    data_dir: str | os.PathLike[str] | Etcd3Config | None = None,
     *,
     replicas: int = 1,
     etcd_listen: tuple[str, int] | None = None,
+    keep_revisions: int | None = None,
 ) -> AsyncIterator[EmbeddedStore]:
-    """Runs a store of 1, 3 or 5 members for the duration of an ``async with`` block. Without ``data_dir``, it
-    is in memory. ``etcd_listen`` is a host and port at which it serves etcd's gRPC API, without TLS or
-    authentication.
+    """Runs a store of 1, 3 or 5 members for the duration of an ``async with`` block.
 
-    Raises DataDirectoryError or ListenError. If the store fails, leaving the block raises the cause.
+    - ``data_dir``: by default, the store is in memory. An ``etcd://`` or ``unix://`` URL or an ``Etcd3Config``
+      connects to a running store instead. The result then has only the methods of ``StoreClient``.
+    - ``etcd_listen``: a host and port at which to serve etcd's gRPC API, without TLS or authentication.
+    - ``keep_revisions``: every second, the history is compacted to this many revisions. By default, it is kept.
+
+    Raises DataDirectoryError or ListenError, or StoreError if a URL can't be reached. If the store fails,
+    leaving the block raises the cause.
     """
+    parts = AsyncExitStack()
+    try:
+        if isinstance(data_dir, Etcd3Config) or (isinstance(data_dir, str) and _URL.match(data_dir)):
+            if (replicas, etcd_listen, keep_revisions) != (1, None, None):
+                raise ValueError(
+                    "replicas, etcd_listen and keep_revisions are only for an embedded store: with a URL, use "
+                    "the server's flags, such as --auto-compaction-retention"
+                )
+            # A type checker can't tell a URL from a path.
+            yield cast("EmbeddedStore", await connect_to_etcd(data_dir, SystemClock(), parts))
+        else:
+            yield await _start_embedded_store(data_dir, replicas, etcd_listen, keep_revisions, parts)
+    finally:
+        await finish_despite_cancellation(parts.aclose(), name="store")
+
+
+async def _start_embedded_store(
+    data_dir: str | os.PathLike[str] | None,
+    replicas: int,
+    etcd_listen: tuple[str, int] | None,
+    keep_revisions: int | None,
+    parts: AsyncExitStack,
+) -> EmbeddedStore:
+    if keep_revisions is not None and (type(keep_revisions) is not int or keep_revisions < 1):
+        raise ValueError(f"keep_revisions is a positive number of revisions or None, not {keep_revisions!r}")
     config = StoreConfig(replicas=replicas)
     require_address("etcd_listen", etcd_listen)
     path = None if data_dir is None else pin_path("data_dir", data_dir)
     clock = StallTolerantClock(SystemClock())
     system = ActorSystem(clock=clock)
-    parts = AsyncExitStack()
-    try:
-        clock.start()
-        parts.callback(clock.stop)
-        store = await create_store(system, config, path, system.rng, parts)
-        parts.push_async_callback(system.stop)
-        await start_store_member_actors(system, store)
-        if etcd_listen is not None:
-            await serve_etcd_api(store, clock, etcd_listen, parts)
-        yield store
-    finally:
-        await finish_despite_cancellation(parts.aclose(), name="store")
-        if system.failure is not None:
-            raise system.failure
+    parts.callback(_raise_failure, system)
+    clock.start()
+    parts.callback(clock.stop)
+    store = await create_store(system, config, path, system.rng, parts)
+    parts.push_async_callback(system.stop)
+    await start_store_member_actors(system, store)
+    if keep_revisions is not None:
+        from kube.etcd.server import auto_compaction  # noqa: PLC0415  # lazy import: clusters don't need it
+
+        # A program may end before the first period does.
+        parts.push_async_callback(auto_compaction.compact_old_revisions, store, keep_revisions)
+        tasks = await parts.enter_async_context(TaskOwner("store"))
+        tasks.start(
+            auto_compaction.run_revision_compaction_loop(
+                store, clock, keep_revisions, _COMPACTION_PERIOD_SECONDS
+            ),
+            name="auto-compaction",
+        )
+    if etcd_listen is not None:
+        await serve_etcd_api(store, clock, etcd_listen, parts)
+    return store
+
+
+def _raise_failure(system: ActorSystem) -> None:
+    if system.failure is not None:
+        raise system.failure
+
+
+async def connect_to_etcd(given: str | Etcd3Config, clock: Clock, parts: AsyncExitStack) -> StoreClient:
+    """The connection lasts until ``parts`` is closed. Raises StoreError, EtcdURLError or MissingGrpcDependencyError."""
+    config = parse_url(given) if isinstance(given, str) else given
+    require_grpc_dependencies()
+    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: imports grpc
+
+    store = Etcd3Store(config, clock)
+    parts.push_async_callback(store.aclose)
+    await store.ready()
+    return store
 
 
 async def create_store(

@@ -4,14 +4,12 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import cast
 
-from kube.actors.embedded_store import create_store, serve_etcd_api
+from kube.actors.embedded_store import connect_to_etcd, create_store, serve_etcd_api
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock
 from kube.cluster.config import ClusterConfig
-from kube.etcd.client.config import Etcd3Config, parse_url
-from kube.etcd.protobuf.extra import require_grpc_dependencies
+from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
 from kube.store.kv import Store
 
@@ -36,7 +34,7 @@ class ClusterStore:
         """
         given = self._config.store
         if isinstance(given, (str, Etcd3Config)):
-            return await self._connect_to_external_etcd(given, system.clock)
+            return await connect_to_etcd(given, system.clock, self._parts)
         return given if given is not None else await self._start_local_store(system, rng)
 
     async def stop_etcd_server(self) -> None:
@@ -45,16 +43,6 @@ class ClusterStore:
 
     async def aclose(self) -> None:
         await self._parts.aclose()
-
-    async def _connect_to_external_etcd(self, given: str | Etcd3Config, clock: Clock) -> Store:
-        config = parse_url(given) if isinstance(given, str) else given
-        require_grpc_dependencies()
-        from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: imports grpc
-
-        store = Etcd3Store(config, clock)
-        self._parts.push_async_callback(store.aclose)
-        await store.ready()
-        return store
 
     async def _start_local_store(self, system: ActorSystem, rng: SeededRandom) -> Store:
         config = StoreConfig(replicas=self._config.replicas)

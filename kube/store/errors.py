@@ -75,10 +75,14 @@ class FutureRevisionError(StoreError):
     message = "etcdserver: mvcc: required revision is a future revision"
 
     revision: int
+    """The revision that was requested."""
     current_revision: int
+    """The store's revision."""
 
 
 class EmptyKeyError(StoreError):
+    """The request's key is empty."""
+
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: key is not provided"
 
@@ -91,6 +95,7 @@ class DuplicateKeyError(StoreError):
     message = "etcdserver: duplicate key given in txn request"
 
     key: bytes
+    """The key in the request."""
 
 
 @dataclass(eq=False)
@@ -101,6 +106,7 @@ class KeyNotFoundError(StoreError):
     message = "etcdserver: key not found"
 
     key: bytes
+    """The key in the request."""
 
 
 class ValueProvidedError(StoreError):
@@ -119,22 +125,28 @@ class LeaseProvidedError(StoreError):
 
 @dataclass(eq=False)
 class TooManyOpsError(StoreError):
+    """A transaction has too many conditions or operations."""
+
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: too many operations in txn request"
 
     count: int
+    """The number in the request."""
     limit: int
+    """The highest number that is allowed."""
 
 
 @dataclass(eq=False)
 class RequestTooLargeError(StoreError):
-    """``size`` and ``limit`` are in bytes."""
+    """The request exceeds the store's size limit."""
 
     code = Code.INVALID_ARGUMENT
     message = "etcdserver: request is too large"
 
     size: int
+    """The request's size in bytes."""
     limit: int
+    """The limit in bytes."""
 
 
 class TooManyRequestsError(StoreError):
@@ -146,18 +158,24 @@ class TooManyRequestsError(StoreError):
 
 @dataclass(eq=False)
 class LeaseNotFoundError(StoreError):
+    """The lease has expired, was revoked, or never existed."""
+
     code = Code.NOT_FOUND
     message = "etcdserver: requested lease not found"
 
     lease: int
+    """The lease's ID."""
 
 
 @dataclass(eq=False)
 class LeaseExistsError(StoreError):
+    """A lease with the requested ID exists already."""
+
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: lease already exists"
 
     lease: int
+    """The lease's ID."""
 
 
 @dataclass(eq=False)
@@ -168,6 +186,29 @@ class LeaseTTLTooLargeError(StoreError):
     message = "etcdserver: too large lease TTL"
 
     ttl: int
+    """The TTL that was requested."""
+
+
+@dataclass(eq=False)
+class LeaseLostError(StoreError):
+    """The lease of an ``async with store.lease()`` block ended before the block did."""
+
+    reason: str
+    """How it was lost."""
+
+    def __str__(self) -> str:
+        return self.reason
+
+
+@dataclass(eq=False)
+class LockLostError(LeaseLostError):
+    """A lock or a leadership ended before its block did, so another process may have it now."""
+
+    name: bytes
+    """The name of the lock or election."""
+
+    def __str__(self) -> str:
+        return f"the lock {self.name!r} was lost: {self.reason}"
 
 
 class NoLeaderError(StoreError):
@@ -178,14 +219,13 @@ class NoLeaderError(StoreError):
 
 @dataclass(eq=False)
 class NotLeaderError(StoreError):
-    """The request needs the leader, but this member is not the leader. ``leader`` is the leader's ID, or 0 if
-    it is unknown.
-    """
+    """The request needs the leader, but this member is not the leader."""
 
     code = Code.FAILED_PRECONDITION
     message = "etcdserver: not leader"
 
     leader: int = 0
+    """The leader's ID, or 0 if it is unknown."""
 
 
 class LearnerError(StoreError):
@@ -230,6 +270,7 @@ class SlowWatcherError(StoreError):
     message = "etcdserver: watch buffer is full"
 
     resume_revision: int
+    """The ``start_revision`` for a new watch that misses nothing."""
 
 
 @dataclass(eq=False)
@@ -240,6 +281,7 @@ class CorruptError(StoreError):
     message = "etcdserver: corrupt cluster"
 
     detail: str
+    """What is damaged."""
 
     def __str__(self) -> str:
         return f"{self.message}: {self.detail}"
@@ -257,6 +299,7 @@ class DiskFullError(NoSpaceError):
     """The disk that holds ``directory`` is full. Writes that add data succeed again once space is freed."""
 
     directory: str
+    """The path of the data directory."""
 
     def __str__(self) -> str:
         return f"{self.message}: the disk under {self.directory} is full; reads and deletions still work; other writes need free space"
@@ -270,6 +313,7 @@ class BadLeaderTransfereeError(StoreError):
     message = "etcdserver: bad leader transferee"
 
     target: int
+    """The member's ID."""
 
 
 class UnhealthyClusterError(StoreError):

@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeAlias, runtime_checkable
 
 import msgspec
 
+from kube.base.logging import USER, get_logger
 from kube.store.errors import StoreError
 
 ALL_KEYS_END = b"\0"
@@ -312,6 +313,9 @@ class TxnResult(msgspec.Struct, frozen=True, gc=False):
     responses: "tuple[OpResult, ...]"
     """One result for each operation in the executed branch."""
 
+    def __bool__(self) -> bool:
+        return _warn_if_failed(self)
+
 
 OpResult: TypeAlias = RangeResult | PutResult | DeleteRangeResult | TxnResult
 
@@ -325,6 +329,18 @@ class OptimisticResult(msgspec.Struct, frozen=True, gc=False):
     """The store's revision after the request."""
     kv: KeyValue | None = None
     """If the mod revision did not match, the key's current version, or None if the key does not exist."""
+
+    def __bool__(self) -> bool:
+        return _warn_if_failed(self)
+
+
+def _warn_if_failed(result: TxnResult | OptimisticResult) -> bool:
+    """Returns True even for a failure, because programs for earlier releases may test for None in this way."""
+    if not result.succeeded:
+        get_logger(USER).warning(
+            "a failed transaction was tested with `if`, where every result is true: test its `.succeeded`"
+        )
+    return True
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, gc=False):

@@ -13,6 +13,7 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.administration import Alarm, HashKV, MemberInfo
 from kube.store.arguments import INT64_LIMIT, coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
+from kube.store.client import StoreClient
 from kube.store.config import StoreConfig
 from kube.store.errors import (
     EmptyKeyError,
@@ -42,7 +43,6 @@ from kube.store.kv import (
 from kube.store.lease import minimum_lease_ttl
 from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
 from kube.store.raft.messages import Snapshot
-from kube.store.ranges import RangeReader
 from kube.store.replicas import InProcessFrontend
 from kube.store.requests import (
     AlarmAction,
@@ -70,7 +70,7 @@ async def _raise_empty_key_error() -> OptimisticResult:
     raise EmptyKeyError
 
 
-class LocalStore(RangeReader):
+class LocalStore(StoreClient):
     """The ``kv.Store`` implementation that runs in this process. The caller must start the store's Raft
     members through the ``front`` attribute.
     """
@@ -92,6 +92,7 @@ class LocalStore(RangeReader):
         """
         self.front = front or InProcessFrontend(config, clock, rng, transport, directory)
         self._config = config
+        self._lease_clock = clock
         self._rng = rng
         self._subscriptions = self.front.subscriptions
 
@@ -193,26 +194,26 @@ class LocalStore(RangeReader):
 
     # ---- watches
 
-    async def watch(
+    async def _start_watch(
         self,
         key: bytes,
-        range_end: bytes = b"",
-        start_revision: int = 0,
+        range_end: bytes,
+        start_revision: int,
         *,
-        prev_kv: bool = False,  # noqa: ARG002  # in-process events always include prev_kv
-        progress_notify: bool = False,
-        filters: tuple[WatchFilter, ...] = (),
-        sink: WatchSink | None = None,
-        patient: bool = False,
+        prev_kv: bool,  # noqa: ARG002  # in-process events always include prev_kv
+        progress_notify: bool,
+        filters: tuple[WatchFilter, ...],
+        sink: WatchSink | None,
+        patient: bool,
     ) -> WatchStream:
         if not key:
             raise EmptyKeyError
         await self.front.wait_for_readable_member()
         subscription = Subscription(
-            to_bytes("key", key),
-            to_bytes("range_end", range_end or b""),
-            to_int64("start_revision", start_revision),
-            filters=tuple(map(WatchFilter, filters)),
+            key,
+            range_end,
+            start_revision,
+            filters=filters,
             progress_notify=progress_notify,
             sink=sink,
             patient=patient or sink is None,

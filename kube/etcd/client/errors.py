@@ -120,6 +120,8 @@ _ERRORS_NOT_SENT_BY_ETCD: Final = (
     errors.SlowWatcherError,
     errors.DiskFullError,
     errors.CorruptError,
+    errors.LeaseLostError,
+    errors.LockLostError,
 )
 _ERROR_TYPE_BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = {
     each.message: each

@@ -7,13 +7,15 @@ import grpc
 import grpc.aio
 from msgspec.structs import replace
 
-from kube.base.clock import Clock
+from kube.base.clock import Clock, get_underlying_clock
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import EtcdMessageConverter
 from kube.etcd.client.errors import AccessDeniedError, RequestErrorContext
 from kube.etcd.client.watches import WatchManager
 from kube.etcd.protobuf import messages
+from kube.store.arguments import coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
+from kube.store.client import StoreClient
 from kube.store.errors import EmptyKeyError, FutureRevisionError, LeaseNotFoundError
 from kube.store.kv import (
     DeleteRange,
@@ -35,13 +37,12 @@ from kube.store.kv import (
     build_optimistic_put_txn,
     optimistic_delete_txn,
 )
-from kube.store.ranges import RangeReader
 from kube.store.requests import check_txn, has_writes, request_size
 
 _LAST_REVISION = (1 << 63) - 1
 
 
-class Etcd3Store(RangeReader):
+class Etcd3Store(StoreClient):
     """Implements ``kv.Store`` on a real etcd. Besides the errors that ``kv.Store`` documents, every method
     may raise those in ``kube.etcd.client.errors``.
 
@@ -55,6 +56,7 @@ class Etcd3Store(RangeReader):
         """
         self._client = EtcdClient(config, clock, lambda error: self._watches.on_store_replaced(error))  # noqa: PLW0108  # _watches is set below
         self.config = config
+        self._lease_clock = get_underlying_clock(clock)  # etcd's time goes on while this process stalls
         self._convert = EtcdMessageConverter(config.prefix)
         self._watches: WatchManager = WatchManager(self._client, self._convert, clock)
 
@@ -80,7 +82,8 @@ class Etcd3Store(RangeReader):
         ignore_lease: bool = False,
         note: object | None = None,  # noqa: ARG002  # events come from etcd, which stores only bytes
     ) -> PutResult:
-        put = Put(key, value, lease, prev_kv, ignore_value, ignore_lease)
+        lease = to_int64("lease", lease or 0)
+        put = Put(to_bytes("key", key), to_bytes("value", value), lease, prev_kv, ignore_value, ignore_lease)
         request = self._convert.to_put_request(put)
         asked = RequestErrorContext(key=key, lease=lease, size=request_size(put))
         return self._convert.to_put_result(await self._client.call(KV + "Put", request, asked, is_write=True))
@@ -88,13 +91,15 @@ class Etcd3Store(RangeReader):
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
     ) -> DeleteRangeResult:
-        request = self._convert.to_delete_range_request(DeleteRange(key, range_end, prev_kv))
+        deletion = DeleteRange(to_bytes("key", key), to_bytes("range_end", range_end or b""), prev_kv)
+        request = self._convert.to_delete_range_request(deletion)
         response = await self._client.call(
             KV + "DeleteRange", request, RequestErrorContext(key=key), is_write=True
         )
         return self._convert.to_delete_range_result(response)
 
     async def txn(self, txn: Txn) -> TxnResult:
+        txn = coerce_txn(txn, {})
         if self.config.prefix:
             check_txn(txn, sys.maxsize)  # check the keys before the prefix is added
         request = self._convert.to_txn_request(txn)
@@ -135,7 +140,7 @@ class Etcd3Store(RangeReader):
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
         if request.revision > _LAST_REVISION:  # the revision is too large for etcd's int64 field
             raise FutureRevisionError(request.revision, self._client.revision)
-        message = self._convert.to_range_request(request, serializable=serializable)
+        message = self._convert.to_range_request(coerce_range(request), serializable=serializable)
         asked = RequestErrorContext(key=request.key, revision=request.revision)
         return self._convert.to_range_result(await self._client.call(KV + "Range", message, asked))
 
@@ -144,17 +149,17 @@ class Etcd3Store(RangeReader):
 
     # ---- watches
 
-    async def watch(
+    async def _start_watch(
         self,
         key: bytes,
-        range_end: bytes = b"",
-        start_revision: int = 0,
+        range_end: bytes,
+        start_revision: int,
         *,
-        prev_kv: bool = False,
-        progress_notify: bool = False,
-        filters: tuple[WatchFilter, ...] = (),
-        sink: WatchSink | None = None,
-        patient: bool = False,  # noqa: ARG002  # writers never wait for watches here
+        prev_kv: bool,
+        progress_notify: bool,
+        filters: tuple[WatchFilter, ...],
+        sink: WatchSink | None,
+        patient: bool,  # noqa: ARG002  # writers never wait for watches here
     ) -> WatchStream:
         """Starts a watch. All watches share one etcd stream that carries every change under the key prefix,
         including changes to keys that no watch asked for.
@@ -176,7 +181,7 @@ class Etcd3Store(RangeReader):
     # ---- leases
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
-        request = messages.LeaseGrantRequest(TTL=ttl, ID=lease)
+        request = messages.LeaseGrantRequest(TTL=to_ttl(ttl), ID=lease)
         asked = RequestErrorContext(lease=lease, ttl=ttl)
         response = await self._client.call(LEASE + "Grant", request, asked, is_write=True)
         return LeaseGrant(response.ID, response.TTL)

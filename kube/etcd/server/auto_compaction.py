@@ -37,11 +37,17 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
         due = now + interval
 
 
-async def run_revision_compaction_loop(store: LocalStore, clock: Clock, retention: int) -> None:
+async def run_revision_compaction_loop(
+    store: LocalStore, clock: Clock, retention: int, period: float = REVISION_PERIOD
+) -> None:
     """Compacts forever, keeping the last ``retention`` revisions."""
     while True:
-        await clock.sleep(REVISION_PERIOD)
-        await _compact_to_revision(store, await _get_revision(store) - retention)
+        await clock.sleep(period)
+        await compact_old_revisions(store, retention)
+
+
+async def compact_old_revisions(store: LocalStore, retention: int) -> None:
+    await _compact_to_revision(store, await _get_revision(store) - retention)
 
 
 async def _get_revision(store: LocalStore) -> int:

@@ -4,6 +4,7 @@ The server runs on the event loop that created it, starts no threads, and leaves
 """
 
 import asyncio
+import ipaddress
 import socket
 import ssl
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from msgspec import Struct
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.logging import USER, get_logger
 from kube.etcd.server.auth_service import AuthService
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.cluster_service import ClusterService
@@ -105,6 +107,9 @@ class EtcdServer:
         acceptor = ConnectionAcceptor(self._make_protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen(host, port)
         self._acceptors.append(acceptor)
+        if not pages_alone and (tls is None or tls.verify_mode != ssl.CERT_REQUIRED):
+            for listening in acceptor.listening_sockets:
+                _warn_if_exposed(*listening.getsockname()[:2])
         return acceptor.address
 
     async def listen_unix(
@@ -178,3 +183,14 @@ class EtcdServer:
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
+
+
+def _warn_if_exposed(host: str, port: int) -> None:
+    if not ipaddress.ip_address(host).is_loopback:
+        get_logger(USER).warning(
+            "etcd's API is served beyond loopback without client certificates, so anyone who reaches it can read "
+            "and change all data: listen on 127.0.0.1, or use kube store serve with --cert-file, --key-file and "
+            "--trusted-ca-file",
+            host=host,
+            port=port,
+        )
