@@ -4,7 +4,7 @@ import asyncio
 import os
 import re
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
@@ -32,6 +32,7 @@ else:
 
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _COMPACTION_PERIOD_SECONDS: Final = 1.0
+_MAX_CLEANUP_SECONDS: Final = 10.0
 
 
 class EmbeddedStore(LocalStore):
@@ -121,6 +122,7 @@ async def _start_embedded_store(
     store = await create_store(system, config, path, system.rng, parts)
     parts.push_async_callback(system.stop)
     await start_store_member_actors(system, store)
+    parts.push_async_callback(_finish_compaction, store)
     if keep_revisions is not None:
         from kube.etcd.server import auto_compaction  # noqa: PLC0415  # lazy import: clusters don't need it
 
@@ -136,6 +138,26 @@ async def _start_embedded_store(
     if etcd_listen is not None:
         await serve_etcd_api(store, clock, etcd_listen, parts)
     return store
+
+
+async def _finish_compaction(store: EmbeddedStore) -> None:
+    """Lets the members free the disk space of a recent compaction. Otherwise, the next start would do that."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_MAX_CLEANUP_SECONDS):
+            while _is_freeing_disk_space(store):  # noqa: ASYNC110  # no event covers all members and steps
+                await asyncio.sleep(0.01)
+
+
+def _is_freeing_disk_space(store: EmbeddedStore) -> bool:
+    front = store.front
+    if front.directory is None or front.serving is None:
+        return False
+    compacted = front.serving.machine.kv.compact_revision
+    members = [each.member for each in front.all_replicas() if each.member is not None]
+    return any(
+        each.machine.kv.base_revision < compacted or front.directory.storages[each.id].is_writing_snapshot
+        for each in members
+    )
 
 
 def _raise_failure(system: ActorSystem) -> None:

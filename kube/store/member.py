@@ -52,6 +52,8 @@ APPLY_BATCH_SIZE = items_per_time_slice(2)
 """The number of entries that a disk-backed member applies per loop iteration."""
 ENTRY_BYTES = 64
 """The approximate size of a log entry, excluding its payload."""
+VERSION_BYTES = 16
+"""The approximate size of a key's version in a snapshot, excluding the key and value."""
 
 
 class Tick(msgspec.Struct, frozen=True):
@@ -407,7 +409,7 @@ class Member:
             self.config.prune_changes, min(kv.remaining_prune_work // PRUNE_BATCHES, MAX_PRUNE_BATCH_SIZE)
         )
         self.pruning = kv.prune(batch_size)
-        if kv.base_revision != base and self.applied_index > self.storage.snapshot().index:
+        if kv.base_revision != base:
             # Take a new snapshot, because the old snapshot still references the pruned key versions and keeps
             # them in memory.
             self._snapshot_due = self.applied_index
@@ -549,18 +551,20 @@ class Member:
     def _install_raft_snapshot(self, snapshot: Snapshot, restored: StateMachine) -> None:
         self.machine = restored
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
-        self._snapshot_due = snapshot.index + self.config.snapshot_entries
+        self._snapshot_due = snapshot.index  # this frees the files that the snapshot has made obsolete
         self.pruning = True
         self._proposals.fail_proposals_up_to_index(snapshot.index)
 
     def _compact_log(self) -> None:
         index = self.applied_index
-        if index == self.storage.snapshot().index:
+        if index == self.storage.snapshot().index and index < self._snapshot_due:
             return  # nothing to compact: the log is long only because its entries are uncommitted
         conf = self.node.conf_state
-        self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, self.machine.snapshot()))
-        if self._disk is not None and self._disk.is_disk_full:
-            self._disk.reclaim_disk_space(self.machine.kv.size)
+        state = self.machine.snapshot()
+        self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, state))
+        if self._disk is not None:
+            versions = len(state.kv.bases) + len(state.kv.changes)
+            self._disk.reclaim_disk_space(self.machine.kv.size + versions * VERSION_BYTES)
         self._snapshot_due = index + self.config.snapshot_entries
         self.storage.compact(index - self.config.catch_up_entries)
         # If those entries are too large, keep only what followers lack, or they would need the snapshot.

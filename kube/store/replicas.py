@@ -20,7 +20,7 @@ from kube.store.membership import cluster_id
 from kube.store.proposals import PendingProposal
 from kube.store.quiescence import IdleRaftTickPauser
 from kube.store.raft.config import Config
-from kube.store.raft.storage import MemoryStorage, StableStorage
+from kube.store.raft.storage import MemoryStorage, StableStorage, get_log_position
 from kube.store.transport import InProcessTransport, Transport
 
 if TYPE_CHECKING:
@@ -84,8 +84,8 @@ class InProcessFrontend(StoreFrontend):
     # ---- members
 
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
-        """Starts a store member. Once all members are running, the first one starts an election immediately,
-        unless there is a leader.
+        """Starts a store member. Once all members are running, the most up-to-date one starts an election
+        immediately, unless there is a leader.
         """
         config, replica = self.config, self._replicas[id_]
         raft = Config(
@@ -102,7 +102,7 @@ class InProcessFrontend(StoreFrontend):
         self._transport.attach(id_, submit)
         running = [each for each in self._replicas.values() if each.member is not None]
         if len(running) == len(self.voters) and self._leader is None:
-            running[0].submit(StartElection())
+            max(running, key=lambda each: get_log_position(each.storage)).submit(StartElection())
         return member
 
     @property
@@ -180,6 +180,7 @@ class InProcessFrontend(StoreFrontend):
             if (
                 member.unsettled
                 or member.pruning
+                or member.machine.kv.compact_revision != leader.machine.kv.compact_revision
                 or member.raft.leader != leader.id
                 or member.raft.term != raft.term
             ):

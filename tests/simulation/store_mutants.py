@@ -379,6 +379,20 @@ MUTANTS = (
         "snapshot and tail are the full log",
     ),
     Mutant(
+        "rebuilt-from-a-lagging-member",
+        "store/wal/rebuild.py",
+        "max(intact, key=get_log_position)",
+        "min(intact, key=get_log_position)",
+        "committed entries survive a rebuild",
+    ),
+    Mutant(
+        "partial-rebuild-taken-for-intact",
+        "store/wal/recovery.py",
+        "if REBUILDING in names:",
+        "if False:",
+        "committed entries survive a rebuild",
+    ),
+    Mutant(
         "hard-state-lost-in-recovery",
         "store/wal/recovery.py",
         "    batch = decode_batch(name, offset, payload)\n    tail.hard_state = batch.hard_state\n",

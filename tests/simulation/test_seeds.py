@@ -26,7 +26,7 @@ FLOORS = {
     **dict.fromkeys(("crash before saving", "crash before sending", "crash after sending"), 10),
     **dict.fromkeys(("crash between inputs", "shut down", "pause", "clock skew", "connection lost"), 10),
     **dict.fromkeys(("power loss", "slow sync", "client gave up", "slow watcher"), 10),
-    **dict.fromkeys(("disk full", "disk error"), 1),
+    **dict.fromkeys(("disk full", "disk error", "damaged member"), 1),
     **dict.fromkeys(("snapshots installed", "watches compacted", "unknown", "terms"), 10),
     **dict.fromkeys(("members added", "members removed", "leaders moved"), 1),
     "leases outlived": 10,

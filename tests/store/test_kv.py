@@ -88,6 +88,7 @@ def subclasses() -> list[type[errors.StoreError]]:
         if isinstance(each, type)
         and issubclass(each, errors.StoreError)
         and not each.__name__.startswith("_")
+        and not issubclass(each, errors.LeaseLostError)  # no server sends these
     ]
 
 

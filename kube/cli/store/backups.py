@@ -25,7 +25,7 @@ from kube.store.errors import StoreError
 from kube.store.local import LocalStore
 from kube.store.membership import build_initial_members, cluster_id, compute_member_id
 from kube.store.raft.messages import ConfState
-from kube.store.wal.directory import open_member_for_reading, open_store, read_store_info, restore_store
+from kube.store.wal.directory import open_store, read_member, read_store_info, restore_store
 from kube.store.wal.disk import DataDirectoryError
 
 
@@ -105,21 +105,22 @@ def select_member_to_back_up(path: Path, given: str | None) -> int | None:
         raise CommandError(f"--member {given!r}: give an ID, such as 1 for the directory member-1") from None
 
 
-async def backup_from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
+async def backup_from_member(path: Path, member: int, *, salvage: bool) -> AsyncGenerator[bytes, None]:
     """Yields a backup of one member's data without starting it. Writes that only other members received are missing."""
     try:
-        directory = open_member_for_reading(path, member, SeededRandom.system())
+        storage = read_member(path, member, SeededRandom.system(), salvage=salvage)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
-    try:
-        for piece in encode_backup(rebuild_snapshot_from_storage(directory.storages[member])):
-            yield piece
-    finally:
-        directory.close()
+    if salvage and not storage.last_index():
+        raise CommandError(f"member {member:x} has no readable data: try another member, or restore a backup")
+    for piece in encode_backup(rebuild_snapshot_from_storage(storage)):
+        yield piece
     click.echo(
         f"Saved the data of member {member:x} only. Writes that only other members have are missing.",
         err=True,
     )
+    if salvage:
+        click.echo("If the member is damaged, the writes after the damage are missing too.", err=True)
 
 
 async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:

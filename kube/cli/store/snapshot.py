@@ -41,6 +41,9 @@ def snapshot() -> None:
     help="Read only this member in --data-dir, for example because others are damaged. Its directory is member-ID.",
 )
 @click.option(
+    "--salvage", is_flag=True, help="If the --member is damaged, save what was written before the damage."
+)
+@click.option(
     "--endpoint",
     "--endpoints",
     default=DEFAULT_ENDPOINT,
@@ -53,7 +56,15 @@ def snapshot() -> None:
 @click.option("--cert", default="", help="The client's certificate, PEM.")
 @click.option("--key", default="", help="Its private key, PEM.")
 def save(  # noqa: PLR0917  # click passes the options as keyword arguments
-    file: Path, data_dir: Path | None, member: str | None, endpoint: str, cacert: str, cert: str, key: str
+    file: Path,
+    data_dir: Path | None,
+    member: str | None,
+    endpoint: str,
+    cacert: str,
+    cert: str,
+    key: str,
+    *,
+    salvage: bool,
 ) -> None:
     """Write a backup of a running store, or of a data directory, to FILE.
 
@@ -62,6 +73,8 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
     """
     if file.exists() and not file.is_file():
         raise CommandError(f"{file} exists and is not a file: name another one")
+    if salvage and member is None:
+        raise click.UsageError("--salvage needs --data-dir and --member")
     if data_dir is not None:
         if is_flag_set("endpoint"):
             raise click.UsageError(
@@ -71,7 +84,7 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
         pieces = (
             backups.backup_from_directory(data_dir)
             if wanted is None
-            else backups.backup_from_member(data_dir, wanted)
+            else backups.backup_from_member(data_dir, wanted, salvage=salvage)
         )
         run(backups.write_backup_file(file, pieces))
     elif member is not None:

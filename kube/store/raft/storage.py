@@ -41,6 +41,12 @@ class Storage(Protocol):
         ...
 
 
+def get_log_position(storage: Storage) -> tuple[int, int]:
+    """Returns the term and index of the last entry. A higher result is a more up-to-date log (Raft §5.4.1)."""
+    last = storage.last_index()
+    return storage.term(last), last
+
+
 class StableStorage(Storage, Protocol):
     """The write interface that the application uses. ``log_size`` is the total size of the entries in bytes."""
 

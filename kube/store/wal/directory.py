@@ -7,6 +7,7 @@ next start can detect an interrupted creation and redo it.
 
 import contextlib
 import random
+import shlex
 import shutil
 import zlib
 from collections.abc import Callable, Iterator, Mapping
@@ -14,19 +15,21 @@ from pathlib import Path
 
 import msgspec
 
-from kube.base.logging import get_logger
 from kube.store import codec
 from kube.store.codec import CodecError
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import Snapshot
+from kube.store.raft.storage import MemoryStorage, get_log_position
 from kube.store.wal.disk import LOCK, DataDirectoryError, OsDisk, WalDisk
+from kube.store.wal.log import WalSettings
+from kube.store.wal.rebuild import DamagedMajorityError, open_or_rebuild_members
+from kube.store.wal.recovery import salvage_member
 from kube.store.wal.segment import WalIdentity
-from kube.store.wal.storage import InternPool, StorageOptions, WalStorage, build_bootstrap_snapshot
+from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import Syncer, ThreadedIoExecutor
 
 STORE_FILE = "store.json"
 STORE_FILE_TMP = f"{STORE_FILE}.tmp"
-_log = get_logger(__name__)
 
 
 class StoreMetadataFile(msgspec.Struct, frozen=True):
@@ -183,21 +186,33 @@ def open_member_directory(
     return _lock_and_open_store_directory(path, open_or_create_member)
 
 
-def open_member_for_reading(path: Path, member: int, rng: random.Random) -> StoreDirectory:
-    """Opens a single member of any store in order to read its data. This call blocks. Raises DataDirectoryError."""
-
-    def open_existing_member(
-        _: WalDisk, stored: StoreMetadataFile | None
-    ) -> tuple[dict[int, WalStorage], int]:
+def read_member(path: Path, member: int, rng: random.Random, *, salvage: bool = False) -> MemoryStorage:
+    """Returns the data of a single member of any store. With ``salvage``, a damaged member is read up to the
+    damage. This call blocks. Raises DataDirectoryError.
+    """
+    with _convert_to_data_directory_error(path), contextlib.closing(OsDisk(path)) as disk:
+        disk.lock()
+        stored = read_store_file(disk)
         if stored is None or not stored.complete:
             raise DataDirectoryError(f"{path} contains no store")
         if member not in stored.members:
             there = ", ".join(f"{each:x}" for each in stored.members)
             raise DataDirectoryError(f"{path} has no member {member:x}, only {there}")
-        one = msgspec.structs.replace(stored, members=(member,))
-        return _open_members(path, one, rng, None), stored.cluster_id
+        site = _locate_member(path, stored, member, rng)
+        if salvage:
+            return salvage_member(site)
+        try:
+            storage = WalStorage.open(site.disk, site.identity, rng)
+        except CorruptError as error:
+            raise CorruptError(f"{error.detail}; --salvage reads the member up to the damage") from error
+        storage.close()
+        return storage
 
-    return _lock_and_open_store_directory(path, open_existing_member)
+
+def _locate_member(path: Path, stored: StoreMetadataFile, member: int, rng: random.Random) -> WalSettings:
+    return WalSettings(
+        OsDisk(member_directory_path(path, member)), WalIdentity(stored.cluster_id, member), rng
+    )
 
 
 def restore_store(
@@ -297,19 +312,37 @@ def _convert_to_data_directory_error(path: Path) -> Iterator[None]:
 def _open_members(
     path: Path, stored: StoreMetadataFile, rng: random.Random, options: StorageOptions | None
 ) -> dict[int, WalStorage]:
-    sharing = InternPool() if len(stored.members) > 1 else None
-    storages: dict[int, WalStorage] = {}
+    disks = {member: OsDisk(member_directory_path(path, member)) for member in stored.members}
     try:
-        for member in stored.members:
-            identity = WalIdentity(stored.cluster_id, member)
-            directory = member_directory_path(path, member)
-            _log.info("opening", directory=str(directory))
-            storages[member] = WalStorage.open(OsDisk(directory), identity, rng, options, sharing)
-    except BaseException:
-        for storage in storages.values():
-            storage.close()
-        raise
-    return storages
+        return open_or_rebuild_members(disks, stored.cluster_id, rng, options)
+    except DamagedMajorityError as error:
+        raise CorruptError(f"{error.detail}\n{_describe_recovery(path, stored, rng)}") from error
+
+
+def _describe_recovery(path: Path, stored: StoreMetadataFile, rng: random.Random) -> str:
+    """Returns the commands that recover the most from a store that can't repair itself."""
+    positions = {
+        member: get_log_position(salvage_member(_locate_member(path, stored, member, rng)))
+        for member in stored.members
+    }
+    best = max(positions, key=positions.__getitem__)
+    advice = "No majority of the members is intact, so acknowledged writes may be lost."
+    if stored.standalone:
+        advice = (
+            "If a majority of the members still runs, replace this one with etcdctl member remove and etcdctl "
+            "member add. Otherwise, acknowledged writes may be lost."
+        )
+    restore = (
+        f"--data-dir {shlex.quote(f'{path.absolute()}-restored')} --replicas {len(stored.members)} "
+        "--bump-revision 1000000000 --mark-compacted"
+    )
+    if positions[best] == (0, 0):
+        return f"{advice} Nothing here can be read, so you need a backup:\n  kube store snapshot restore FILE {restore}"
+    return (
+        f"{advice} Unless you have a newer backup, these commands recover the most, into a new directory:\n"
+        f"  kube store snapshot save salvaged.db --data-dir {shlex.quote(str(path))} --member {best:x} --salvage\n"
+        f"  kube store snapshot restore salvaged.db {restore}"
+    )
 
 
 def create_members(

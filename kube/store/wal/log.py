@@ -41,7 +41,7 @@ _log = get_logger(__name__)
 class WalOptions(Struct, frozen=True, kw_only=True):
     """The write-ahead log's size settings, in bytes."""
 
-    segment_bytes: int = 64 << 20
+    segment_bytes: int = 8 << 20
     allocation: int = 4 << 20
     """How much disk space to preallocate at a time. The log tries to keep half of it unused, so that delete
     requests still fit on a full disk.
@@ -290,14 +290,17 @@ def _create_segment(site: WalSettings, segment: Segment, hard_state: HardState) 
     passing = f"{segment.name}.tmp"
     file = disk.create(passing)
     try:
-        file.allocate(len(framed) + site.options.reserve)
-        file.write(0, framed)
-        file.sync()
+        with contextlib.closing(file):  # Windows can't rename an open file
+            file.allocate(len(framed) + site.options.reserve)
+            file.write(0, framed)
+            file.sync()
         disk.rename(passing, segment.name)
         disk.sync_dir()
+        return disk.open(segment.name), len(framed), salt
     except OSError:
-        file.close()
-        if passing in disk.list():
-            disk.remove(passing)
+        # The caller may go on writing to the previous segment, which must then remain the last.
+        for name in (passing, segment.name):
+            with contextlib.suppress(FileNotFoundError):
+                disk.remove(name)
+        disk.sync_dir()
         raise
-    return file, len(framed), salt

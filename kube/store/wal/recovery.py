@@ -10,9 +10,10 @@ from itertools import pairwise
 
 from msgspec import Struct
 
-from kube.base.logging import get_logger
+from kube.base.logging import USER, get_logger
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
+from kube.store.raft.storage import MemoryStorage
 from kube.store.wal.disk import WalDisk
 from kube.store.wal.log import Segment, Wal, WalSettings
 from kube.store.wal.record import DamagedFileError, count_torn_tail_bytes, iter_records, read_record_at
@@ -28,10 +29,16 @@ from kube.store.wal.segment import (
 )
 from kube.store.wal.snapshots import SharedKeyValues, list_snapshots, load_snapshot, snapshot_file_size
 
+REBUILDING = "rebuilding"
+"""This file exists while a member is rebuilt, so that a partial copy is never taken for an intact member."""
 _log = get_logger(__name__)
 
 Intern = Callable[[list[Entry]], list[Entry]]
 """A function that saves memory by replacing log entries with equal entries that are already loaded."""
+
+
+class ForeignMemberError(CorruptError):
+    """The files are intact, but belong to another member, store or release, so they must not be replaced."""
 
 
 class RecoveredLog(Struct):
@@ -74,14 +81,15 @@ def recover_wal_and_snapshot(
     known, the CorruptError is a DamagedFileError.
     """
     disk = site.disk
-    for name in disk.list():
+    names = disk.list()
+    for name in names:
         if name.endswith(".tmp"):
             disk.remove(name)
+    if REBUILDING in names:
+        raise CorruptError(f"{disk.path}: rebuilding the member was interrupted")
     segments = _list_segments(disk)
     snapshot = _load_newest_snapshot(site, segments, known)
-    first = max(
-        (at for at, segment in enumerate(segments) if segment.first_index <= snapshot.index + 1), default=0
-    )
+    first = _find_segment_after(snapshot, segments)
     tail = RecoveredLog(
         snapshot.index, HardState(), [], snapshot_size=snapshot_file_size(disk, snapshot.index, snapshot.term)
     )
@@ -109,11 +117,40 @@ def recover_wal_and_snapshot(
     return snapshot, tail, wal
 
 
+def salvage_member(site: WalSettings) -> MemoryStorage:
+    """Returns the newest intact snapshot and the log up to the first damage. Changes no file. This call blocks."""
+    snapshot = Snapshot()
+    for index, term in list_snapshots(site.disk):
+        with suppress(CorruptError):
+            _, snapshot = load_snapshot(site.disk, index, term)
+            break
+    segments = _find_segment_files(site.disk)
+    tail = RecoveredLog(snapshot.index, HardState(), [])
+    with suppress(CorruptError):
+        for segment in segments[_find_segment_after(snapshot, segments) :]:
+            loaded = _replay_segment(site, segment, tail, None)
+            _check_segment_tail_integrity(segment.name, loaded, None, sealed=True)
+    storage = MemoryStorage(snapshot.conf.voters)
+    storage.apply_snapshot(snapshot)
+    if tail.start == snapshot.index:
+        _reconcile_with_snapshot(snapshot, tail)
+        storage.append(tail.entries)
+    return storage
+
+
+def _find_segment_after(snapshot: Snapshot, segments: list[Segment]) -> int:
+    """Returns the position of the segment in which the log continues after the snapshot."""
+    return max((at for at, each in enumerate(segments) if each.first_index <= snapshot.index + 1), default=0)
+
+
+def _find_segment_files(disk: WalDisk) -> list[Segment]:
+    return [Segment(*parsed) for parsed in sorted(filter(None, map(parse_segment_name, disk.list())))]
+
+
 def _list_segments(disk: WalDisk) -> list[Segment]:
-    found = sorted(parsed for parsed in map(parse_segment_name, disk.list()) if parsed is not None)
-    if not found:
+    segments = _find_segment_files(disk)
+    if not segments:
         raise CorruptError(f"{disk.path}: the write-ahead log is missing")
-    segments = [Segment(sequence, first_index) for sequence, first_index in found]
     for before, after in pairwise(segments):
         if after.sequence != before.sequence + 1:
             raise CorruptError(f"{disk.path}: segment {before.sequence + 1} of the log is missing")
@@ -133,7 +170,7 @@ def _load_newest_snapshot(
             found, snapshot = load_snapshot(disk, index, term, known)
         except DamagedFileError as error:
             failure = failure or error
-            _log.warning("a snapshot is damaged, trying an older one", reason=error.detail)
+            get_logger(USER).warning("a snapshot is damaged, trying an older one", reason=error.detail)
             continue
         check_member_identity(disk.path, site.identity, found)
         return snapshot
@@ -146,14 +183,16 @@ def _load_newest_snapshot(
 def check_member_identity(path: str, wanted: WalIdentity, found: WalIdentity) -> None:
     """Raises CorruptError if the files belong to another store or member, or have a newer format."""
     if found.format > wanted.format:
-        raise CorruptError(
+        raise ForeignMemberError(
             f"{path} was written in format {found.format}, but this version reads only formats up to "
             f"{wanted.format}: use a newer version of kube-actors"
         )
     if found.cluster_id != wanted.cluster_id:
-        raise CorruptError(f"{path} belongs to the store {found.cluster_id:x}, not to {wanted.cluster_id:x}")
+        raise ForeignMemberError(
+            f"{path} belongs to the store {found.cluster_id:x}, not to {wanted.cluster_id:x}"
+        )
     if found.member_id != wanted.member_id:
-        raise CorruptError(
+        raise ForeignMemberError(
             f"{path} belongs to member {found.member_id:x}, not to member {wanted.member_id:x}"
         )
 

@@ -4,7 +4,8 @@
 messages that depend on the change until ``sync_to_disk`` has written it.
 
 A new snapshot is written whenever the log has grown as large as the last snapshot. Each byte is therefore
-written about twice, and startup reads about twice the snapshot's size.
+written about twice, and startup reads about twice the snapshot's size. A snapshot is also written when a
+compaction has made most of the files obsolete.
 """
 
 import asyncio
@@ -36,6 +37,8 @@ from kube.store.wal.syncer import Syncer
 
 DISK_FULL_RETRY_SECONDS = 0.5
 """Seconds between retries when a member must wait for disk space."""
+_MAX_SPACE_AMPLIFICATION = 4
+"""How many times the data's size the files may take: two snapshots, each followed by a log of its size."""
 _log = get_logger(__name__)
 
 
@@ -45,7 +48,7 @@ class StorageOptions(Struct, frozen=True, kw_only=True):
     """
 
     wal: WalOptions = WalOptions()
-    snapshot_bytes: int = 32 << 20
+    snapshot_bytes: int = 12 << 20
     piece_bytes: int = codec.PIECE_BYTES
 
 
@@ -101,6 +104,10 @@ class WalStorage(MemoryStorage):
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
+        self._fallback_bytes = 0
+        """The approximate size of the previous snapshot and its log, or 0 if an earlier process wrote them."""
+        self._data_bytes: int | None = None
+        """The approximate size of the snapshot in memory, until it has been compared with the files."""
         self._writing = False
         self._make_room = False
         """Whether to free disk space by deleting all but the newest snapshot before the next one is written."""
@@ -209,6 +216,7 @@ class WalStorage(MemoryStorage):
         """Waits until everything that was saved is durable. An OSError also sets the ``failed`` attribute."""
         incoming = self._incoming
         if incoming is not None:
+            self._fallback_bytes += self._state_bytes + self._logged
             await self._write_leader_snapshot(incoming, syncer)
             self._incoming = None
             self._logged = 0
@@ -225,6 +233,10 @@ class WalStorage(MemoryStorage):
             # The disk is full, which can happen here on a file system without preallocation. Raft has already
             # accepted the writes, so wait for free space.
             await asyncio.sleep(DISK_FULL_RETRY_SECONDS)
+
+    def flush_log(self) -> None:
+        """Makes the saved entries and hard state durable. This call blocks."""
+        self._wal.flush(self.hard_state, self.last_index() + 1)
 
     async def _write_leader_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
         """Writes a snapshot from the leader, retrying while disk space or file descriptors are exhausted.
@@ -261,13 +273,23 @@ class WalStorage(MemoryStorage):
         if self._logged > max(self.options.snapshot_bytes, self._state_bytes):
             self._request_snapshot_write()
 
-    def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the current
-        one. ``state_bytes`` is the approximate size of the data.
+    @property
+    def is_writing_snapshot(self) -> bool:
+        return self._writing
+
+    def reclaim_disk_space(self, data_bytes: int) -> None:
+        """Requests a new snapshot if that frees much space, or on a full disk any. ``data_bytes`` is the
+        approximate size of the snapshot in memory.
         """
-        if state_bytes < self._state_bytes:
+        self._data_bytes = data_bytes if self._writing else None
+        if self.is_disk_full and data_bytes < self._state_bytes:
             # ``make_room`` first deletes the older backup snapshot and its log segments.
             self._request_snapshot_write(make_room=True)
+        elif self._fallback_bytes + self._state_bytes + self._logged > self._get_space_budget(data_bytes):
+            self._request_snapshot_write()
+
+    def _get_space_budget(self, data_bytes: int) -> int:
+        return max(2 * self.options.snapshot_bytes, _MAX_SPACE_AMPLIFICATION * data_bytes)
 
     def _request_snapshot_write(self, *, make_room: bool = False) -> None:
         """Asks for a snapshot to be written to disk. Does nothing if a snapshot received from the leader is
@@ -287,14 +309,23 @@ class WalStorage(MemoryStorage):
         """
         self._writing = True
         logged = self._logged
+        fallback_bytes = self._state_bytes + logged
+        if snapshot.index == self._disk_index:  # the file is replaced, so the older one stays the fallback
+            fallback_bytes = self._fallback_bytes
         try:
-            if snapshot.index > self._disk_index:
+            if snapshot.index >= self._disk_index:
                 if self._make_room:
                     await syncer.run(partial(self._remove_obsolete_files, 1))
                 await self._write_snapshot_file(snapshot, syncer)
                 # Don't go below zero: a snapshot from the leader may have reset ``_logged`` during the write.
                 self._logged = max(0, self._logged - logged)
-                await syncer.run(self._remove_obsolete_files)
+                keeps_fallback = fallback_bytes + self._state_bytes <= self._get_space_budget(
+                    self._state_bytes
+                )
+                self._fallback_bytes = fallback_bytes if keeps_fallback else 0
+                await syncer.run(
+                    partial(self._remove_obsolete_files, SNAPSHOTS_TO_KEEP if keeps_fallback else 1)
+                )
         except OSError as error:
             if error.errno not in TRANSIENT_ERRNOS:
                 raise
@@ -306,6 +337,8 @@ class WalStorage(MemoryStorage):
             self._logged = 0
         finally:
             self._writing = self._make_room = False
+        if self._data_bytes is not None:  # the data may have shrunk during the write
+            self.reclaim_disk_space(self._data_bytes)
 
     async def _write_snapshot_file(self, snapshot: Snapshot, syncer: Syncer) -> None:
         for each in tuple(self._abandoned):
@@ -334,7 +367,7 @@ class WalStorage(MemoryStorage):
             raise
         self._disk_index, self._state_bytes = max(self._disk_index, snapshot.index), written
 
-    def _remove_obsolete_files(self, count: int = SNAPSHOTS_TO_KEEP) -> None:
+    def _remove_obsolete_files(self, count: int) -> None:
         """Removes old snapshots, and the log segments before the oldest remaining snapshot. Call this only on
         the snapshot thread.
         """

@@ -145,7 +145,6 @@ def test_a_sound_member_is_saved_beside_a_damaged_one(tmp_path: Path) -> None:
     for segment in (tmp_path / "store" / "member-2").glob("*.wal"):
         segment.write_bytes(b"x" * segment.stat().st_size)
     save = ("save", tmp_path / "left", "--data-dir", tmp_path / "store")
-    assert "can't be trusted" in refused(*save)
     assert "can't be trusted" in refused(*save, "--member", "2")
     assert "has no member 9, only 1, 2, 3" in refused(*save, "--member", "9")
     assert "give an ID" in refused(*save, "--member", "x")

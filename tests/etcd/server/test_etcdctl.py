@@ -180,3 +180,17 @@ async def test_check_perf(serve: Serve, etcdctl_version: str) -> None:
     etcdctl = Etcdctl(etcdctl_binary(etcdctl_version), serving.endpoint)
     answer = await etcdctl("check", "perf", "--load=s", within=120)
     assert (answer.code, answer.out.count("PASS")) == (0, 4), answer
+
+
+async def test_the_librarys_locks_and_elections_interoperate(serving: Serving, etcdctl: Etcdctl) -> None:
+    store = serving.store
+    async with running(etcdctl, "lock", "door") as holder:
+        await line(holder)
+        with pytest.raises(TimeoutError):
+            async with store.lock("door", timeout=0):
+                pytest.fail("the lock has two holders")
+    async with (
+        store.election("chief", b"alice") as leader,
+        running(etcdctl, "elect", "--listen", "chief") as listener,
+    ):
+        assert await lines(listener, 2) == [leader.key.decode(), "alice"]

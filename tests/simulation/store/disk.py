@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from kube.store.wal.disk import DirectoryLockedError
+from kube.store.wal.segment import SYNCED, decode_synced_offset_marker
 from tests.simulation.trace import Trace
 
 T = TypeVar("T")
@@ -111,6 +112,26 @@ class Platter:
         self.files = dict(self._durable)
         for name in sorted(self.files):
             self.files[name].crash(rng)
+
+    def damage(self, rng: random.Random) -> None:
+        """Lose all files, or flip a bit in every snapshot, or in the synced part of the last segment."""
+        self.sync()
+        kind = rng.choice(("files", "snapshots", "log", "log"))
+        if kind == "files":
+            self.rename(dict.fromkeys(self.files))
+            self.sync()
+            return
+        sizes = {name: len(inode.current) for name, inode in self.files.items() if name.endswith(".snap")}
+        if kind == "log":
+            last = max(name for name in self.files if name.endswith(".wal"))
+            mark = decode_synced_offset_marker(bytes(self.files.get(SYNCED, _Inode()).current))
+            sizes = {last: 1}
+            if mark is not None and mark.sequence == int(last.partition("-")[0], 16):
+                sizes = {last: mark.offset}
+        for name, size in sizes.items():
+            inode, offset = self.files[name], rng.randrange(size)
+            inode.change(offset, bytes([inode.current[offset] ^ 1]))
+            inode.sync()
 
     @property
     def used(self) -> int:

@@ -21,6 +21,7 @@ from kube.store.member import Input, Member, Tick
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.log import WalOptions
+from kube.store.wal.rebuild import open_or_rebuild_members
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions
 from tests.simulation.clocks import SkewedClock
@@ -118,6 +119,7 @@ class Process:
         """The member was removed, so the process does not start again."""
         self._joins = joins
         self._restarting = False
+        self._damaged: list[int] = []
         self._publishing: TaskOwner | None = None
         self._system: ActorSystem | None = None
         self._actors: dict[int, SimulatedMember] = {}
@@ -179,8 +181,13 @@ class Process:
     def _open(self, chance: SeededRandom) -> StoreDirectory:
         world = self.world
         storages: dict[int, WitnessedWalStorage] = {}
-        for member in self.members:
-            disk = SimulatedDisk(f"/member-{member}", self.platters[member], self.power, world.trace)
+        disks = {
+            member: SimulatedDisk(f"/member-{member}", self.platters[member], self.power, world.trace)
+            for member in self.members
+        }
+        if self.starts and len(disks) > 1:
+            self._damage_and_rebuild(disks)
+        for member, disk in disks.items():
             identity = WalIdentity(CLUSTER_ID, member)
             rng = chance.fork(f"disk {member}")
             if self.starts == 0:
@@ -198,6 +205,23 @@ class Process:
         }
         snapshots = SimulatedSyncer(self.power, chance.fork("snapshots"), world.trace)
         return StoreDirectory(CLUSTER_ID, storages, syncers, snapshots, path=f"/process-{self.number}")
+
+    def _damage_and_rebuild(self, disks: dict[int, SimulatedDisk]) -> None:
+        """Often damages a minority of the members. The power may fail again while they are rebuilt."""
+        world, chance = self.world, self.chance
+        if not self._damaged and chance.random() < 0.7:
+            self._damaged = chance.sample(self.members, len(self.members) // 2)
+            for member in self._damaged:
+                world.trace.fault("damaged member", member)
+                self.platters[member].damage(chance)
+            self.power.fuse = chance.randrange(20 * len(disks), 60 * len(disks))
+        storages = open_or_rebuild_members(disks, CLUSTER_ID, chance, SMALL)
+        self.power.fuse = None
+        for member, storage in storages.items():
+            if member in self._damaged:
+                world.witness.rebuilt(member, storage)
+            storage.close()
+        self._damaged = []
 
     def _before_save(self, member: int) -> None:
         self.world.crash_now(member, CrashPoint.BEFORE_SAVE)

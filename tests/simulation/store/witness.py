@@ -23,6 +23,10 @@ class Witness(Protocol):
         """A new member begins, without data or with the initial data of a new store."""
         ...
 
+    def rebuilt(self, member: int, storage: StableStorage) -> None:
+        """The member has lost its data, and has been given that of ``storage``."""
+        ...
+
     def started(self, member: Member) -> None:
         """The member has started from its storage."""
         ...
@@ -55,6 +59,8 @@ class Onlooker:
     def __init__(self) -> None:
         self.revision = 1
         self.compact_revision = NEVER_COMPACTED
+
+    def rebuilt(self, member: int, storage: StableStorage) -> None: ...
 
     def started(self, member: Member) -> None: ...
 

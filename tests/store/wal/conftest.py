@@ -129,7 +129,8 @@ class MemoryDisk:
         file.name = new
 
     def remove(self, name: str) -> None:
-        self.free += len(self.files.pop(name).content)
+        self.free += len(self.open(name).content)
+        del self.files[name]
 
     def sync_dir(self) -> None:
         self.may_fail("sync_dir")

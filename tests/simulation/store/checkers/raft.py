@@ -25,7 +25,7 @@ from kube.store.raft.messages import (
     VoteResponse,
 )
 from kube.store.raft.raft import Role
-from kube.store.raft.storage import LogCompactedError
+from kube.store.raft.storage import LogCompactedError, StableStorage
 from tests.simulation.store.checkers.replay import Replay
 from tests.simulation.store.checkers.violation import ViolationError
 
@@ -125,6 +125,20 @@ class RaftChecker:
         if first is not None:
             shadow.kept = Kept(first.index, first.term, [], first.term)
             shadow.durable = shadow.kept.copy()
+
+    def rebuilt(self, member: int, storage: StableStorage) -> None:
+        """Forgets the member's past. What was committed, and who led each term, must still hold."""
+        last = len(self._terms) - 1
+        if last > storage.last_index() or (
+            last >= storage.first_index() and storage.term(last) != self._terms[last]
+        ):
+            raise ViolationError("committed entries survive a rebuild", f"member {member} lacks entry {last}")
+        self._votes = {key: vote for key, vote in self._votes.items() if key[0] != member}
+        self.begins(member, storage.snapshot())
+        self.saved(
+            member, storage.hard_state, storage.entries(storage.first_index(), storage.last_index() + 1)
+        )
+        self.settled(member)
 
     def shadow(self, member: int) -> Shadow:
         return self._shadows[member]
