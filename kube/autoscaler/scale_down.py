@@ -135,13 +135,14 @@ class ScaleDownPlanner:
                 snapshot.remove_node(name)
                 await snapshot.schedule_until_first_failure(pods, destinations)
             for name in underused:
-                if name in known and now < known[name][1]:
+                # Neither wait may grow by a step of the wall clock backwards.
+                if name in known and now < known[name][1] <= now + RECHECK_TIMEOUT:
                     self.unremovable[name] = known[name]
                 elif len(unneeded) < len(before) + _MAX_NEW_UNNEEDED_PER_SCAN:
                     if reason := await self._simulate_removal(name, destinations, disrupted, now):
                         self.unremovable[name] = reason, now + RECHECK_TIMEOUT
                     else:
-                        unneeded[name] = before.get(name, now)
+                        unneeded[name] = min(before.get(name, now), now)
         self.unneeded = unneeded
 
     async def _simulate_removal(

@@ -46,6 +46,7 @@ _PLAIN_HTTP_RESPONSE: Final = (
 )
 """The response of Go's server."""
 _ACCEPTS_PER_ITERATION: Final = 32
+_ACCEPT_RETRY_SECONDS: Final = 0.05
 _HANDSHAKE_COST_MICROSECONDS: Final = 1000
 _PEEK_INTERVAL_SECONDS: Final = 0.005
 
@@ -184,6 +185,18 @@ class ConnectionAcceptor:
                 connected, client = await _accept(listener)
             except ConnectionAbortedError:  # on macOS, the connection was reset while in the backlog
                 continue
+            except OSError as error:
+                if listener.fileno() < 0:
+                    raise
+                # The process has no free file descriptor, or on Windows, a client has reset its connection.
+                self._log_throttled_warning(
+                    "a connection could not be accepted, trying again", error=str(error)
+                )
+                await asyncio.sleep(_ACCEPT_RETRY_SECONDS)
+                continue
+            # asyncio does this only where Python detects a socket's protocol, which is on Linux.
+            with suppress(OSError):  # a Unix socket
+                connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if descriptors.are_file_descriptors_scarce():
                 listener.accepted.pop(connected, None)
                 connected.close()

@@ -291,6 +291,38 @@ class StallTolerantClock:
         self._lost += elapsed - counted
 
 
+class SteadyWallClock:
+    """Wall-clock time that follows the monotonic clock across a step backwards.
+
+    It is for intervals that begin at a timestamp, such as a container's start. Until the first step, it equals
+    the wall clock exactly, so a deadline is not subject to the rounding of a conversion between two clocks.
+    """
+
+    __slots__ = ("_clock", "_offset", "correction")
+
+    _MIN_STEP_SECONDS = 1.5
+    """The clocks can differ by a second without a step, because uvloop's stands still during an iteration."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._offset = -math.inf
+        self.correction = 0.0
+        """The seconds by which this clock was ahead of the wall clock at the last reading."""
+
+    def now(self) -> float:
+        wall = self._clock.now()
+        offset = wall - self._clock.monotonic()
+        if self._offset - offset > self._MIN_STEP_SECONDS:
+            self.correction += self._offset - offset
+        self._offset = offset
+        return wall + self.correction
+
+    def convert_past(self, timestamp: float) -> float:
+        """Converts a recent wall-clock time. Keep the result, because a later step would change it."""
+        now = self.now()
+        return min(now, timestamp + self.correction)
+
+
 def get_time_function_for_metrics(clock: Clock) -> Callable[[], float]:
     """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
     source = get_underlying_clock(clock)

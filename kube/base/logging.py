@@ -96,7 +96,17 @@ class Logger:
 
     def _write(self, method: str, event: str, fields: dict[str, Any]) -> None:
         if self._structured is None:
-            import structlog  # noqa: PLC0415  # lazy import: slow to import
+            try:
+                import structlog  # noqa: PLC0415  # lazy import: slow to import
+            except (
+                OSError,
+                ImportError,
+            ):  # without a free file descriptor; logging must not end the caller's loop
+                text, arguments = _to_stdlib_logger_arguments(
+                    None, method, {**self._context, **fields, "event": event}
+                )
+                getattr(self._logger, method)(*text, **arguments)
+                return
 
             self._structured = structlog.wrap_logger(
                 self._logger,

@@ -155,6 +155,10 @@ class EventBroadcaster:
             self._clients[host] = client
         return SourceEventRecorder(self, EventSource(component=component, host=host), actions)
 
+    def remove_client(self, host: str) -> None:
+        """Forgets the client of a node that has stopped. The default client writes its remaining events."""
+        self._clients.pop(host, None)
+
     def record(self, record: _EventRecord) -> None:
         """Queues an event. Never blocks or raises."""
         waiting = len(self._queue) + len(self._writes)

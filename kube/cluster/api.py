@@ -150,8 +150,13 @@ class ClusterApiServer:
         ):
             get_logger(__name__).warning(warning)
         if config.may_have_existing_data:
-            await stored_version.store_kubernetes_version(store, features.version)
+            await stored_version.store_kubernetes_version(store, features.version, may_upgrade=False)
         return features
+
+    async def record_upgrade(self, store: Store) -> None:
+        """Call this when the start has succeeded. After a failure, the previous version must still start."""
+        if self._config.may_have_existing_data:
+            await stored_version.store_kubernetes_version(store, self.features.version)
 
     def _new_client(
         self, system: ActorSystem, find_kubelet: FindKubelet, documents: Mapping[str, bytes]

@@ -31,6 +31,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
 from kube.base.concurrency.offload import import_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_despite_cancellation
+from kube.base.logging import USER, get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
 from kube.client.interface import Transport
@@ -46,20 +47,21 @@ from kube.cluster.config import ClusterConfig, merge_snapshot_settings
 from kube.cluster.nodes import ClusterNodes, describe_container_runtime
 from kube.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.cluster.readiness import is_leader_election_request, wait_until_usable
-from kube.cluster.registration import register_control_plane_instance
+from kube.cluster.registration import Registration, register_control_plane_instance
 from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.cluster.store import ClusterStore
 from kube.controllers.activation import ACTIVATION
 from kube.controllers.initializers import ControllerSettings, controller_factories, controller_modules
 from kube.controllers.names import select_enabled_controllers
 from kube.kubelet.config import KubeletConfig
+from kube.store.client import StoreClient
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.apimachinery.durations import Span
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.cluster import copies, manifests
+    from kube.cluster import copies, manifests, restart, stored_nodes
     from kube.cluster.host_access import HostPortPublisher
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.kubelet.simulated.node_failures import FailureKind
@@ -71,6 +73,8 @@ if TYPE_CHECKING:
 else:
     copies = LazyModule("kube.cluster.copies")
     manifests = LazyModule("kube.cluster.manifests")
+    restart = LazyModule("kube.cluster.restart")
+    stored_nodes = LazyModule("kube.cluster.stored_nodes")
 
 __all__ = ("Cluster", "ClusterConfig")
 
@@ -109,6 +113,9 @@ class Cluster:
         self.loopback = self._api.loopback
         self._scheduler_configuration = load_scheduler_configuration(config)
         self._machines: ClusterNodes | None = None
+        self._stored_nodes: stored_nodes.StoredNodes | None = None
+        self._restored_nodes: set[str] = set()
+        """The nodes that an earlier run added, until ``add_node`` is called for them again."""
         self._components: ClusterComponents | None = None
         self._host_access: HostPortPublisher | None = None
         self._system: ActorSystem | None = None
@@ -130,9 +137,14 @@ class Cluster:
         if self._system is not None:
             raise RuntimeError("the cluster has been started already")
         self._steps = StartupTaskRunner()
+        self.nodes.clear()
         try:
-            async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS):
-                await self._start()
+            async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS) as timeout:
+                self._steps.timeout = timeout
+                try:
+                    await self._start()
+                finally:
+                    self._steps.timeout = None
         except TimeoutError:
             failure = self._steps.timeout_error(STARTUP_TIMEOUT_SECONDS)
             await self.stop()
@@ -143,6 +155,7 @@ class Cluster:
         try:
             if self.config.manifests is not None:
                 await self._apply_manifests()
+            await self._api.record_upgrade(self.store)
         except BaseException:
             await self.stop()
             raise
@@ -152,9 +165,7 @@ class Cluster:
         if config.data_dir is None and config.store is None:
             await self.client.apply(config.manifests)
         else:
-            await manifests.apply_changed_manifests(
-                self.client, self.store, config.manifests, has_data=self._steps.has_data
-            )
+            await manifests.apply_changed_manifests(self.client, self.store, config.manifests, self._steps)
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
@@ -175,6 +186,7 @@ class Cluster:
             *(("kube.actors.scheduler.actor",) if config.scheduler else ()),
             *controller_modules(name for name in self._controllers if name not in ACTIVATION),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
+            *(("kube.cluster.restart",) if config.data_dir is not None or config.store is not None else ()),
         )
         store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
@@ -189,7 +201,7 @@ class Cluster:
         # FencedStore rejects the writes that this process makes after losing leadership.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
-            self._steps = StartupTaskRunner(has_data=True)
+            self._steps.has_data = True
         self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler_configuration if config.scheduler else None
         await self._api.start(
@@ -225,9 +237,11 @@ class Cluster:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
         steps.begin_startup_step("the controllers were", is_leader_election_request)
-        configs, candidacy = await register_control_plane_instance(
+        registration = await register_control_plane_instance(
             self.config, store, self._session, system.clock, rng
         )
+        candidacy = registration.candidacy
+        configs = (*registration.configs, *await self._load_added_nodes(registration))
         machines = self._machines = ClusterNodes(
             self.config,
             system,
@@ -249,7 +263,16 @@ class Cluster:
         )
         if (original := self.config.snapshot_contents) is not None:
             await machines.restore_from_snapshot(original.killed)
-        await machines.recover_autoscaled_nodes()
+        autoscaled = await machines.find_autoscaled_nodes()
+        if steps.has_data and original is None and self._stored_nodes is not None:
+            steps.begin_startup_step("the statuses of the previous run were")
+            cleanup = restart.RestartCleanup(
+                self.reader, self._controllers, system.clock.now(), steps.report_progress
+            )
+            starting = {each.node_name for each in (*configs, *autoscaled)}
+            await steps.wait_until_done_or_blocked(cleanup.run(registration, self._stored_nodes, starting))
+            steps.begin_startup_step("the controllers were", is_leader_election_request)
+        machines.launch_autoscaled_nodes(autoscaled)
         if self._controllers:
             await steps.wait_until_done_or_blocked(self.start_component(CONTROLLER_MANAGER_NAME))
         if self.config.scheduler:
@@ -259,7 +282,16 @@ class Cluster:
         await self._start_nodes(machines)
         if self.config.publish or self.config.load_balancers:
             await self._publish_ports_and_load_balancers(machines, candidacy)
-        await wait_until_usable(steps, system, self.reader, self._controllers, configs)
+        started = [each for each in configs if each.node_name in self.nodes]
+        await wait_until_usable(steps, system, self.reader, self._controllers, started)
+
+    async def _load_added_nodes(self, registration: Registration) -> list[KubeletConfig]:
+        if self.config.data_dir is None and self.config.store is None:
+            return []
+        self._stored_nodes = stored_nodes.StoredNodes(self.store, registration)
+        added = await self._stored_nodes.load_added()
+        self._restored_nodes = {each.node_name for each in added}
+        return added
 
     async def stop(self) -> None:
         """Stop everything. The pods' programs get two seconds to clean up, and then so do the application's
@@ -379,7 +411,17 @@ class Cluster:
     async def _start_nodes(self, machines: ClusterNodes) -> None:
         ranges = machines.allocate_initial_pod_cidrs() if "nodeipam" in self._controllers else iter(())
         for config in machines.configs:
-            node = await self._create_node(config)
+            try:
+                node = await self._create_node(config)
+            except Exception as error:
+                if config.node_name not in self._restored_nodes:
+                    raise
+                # No argument could leave this node out, so it must not fail the start.
+                get_logger(USER).warning(
+                    f"the added node {config.node_name} can't start: add it again, or delete its Node",
+                    error=str(error),
+                )
+                continue
             node.spawn(self.system, first_range=next(ranges, ""))
 
     async def _publish_ports_and_load_balancers(
@@ -423,9 +465,9 @@ class Cluster:
         return _require_cluster_running(self._system)
 
     @property
-    def store(self) -> Store:
-        """The key-value store of the running cluster."""
-        return _require_cluster_running(self._store)
+    def store(self) -> StoreClient:
+        """The key-value store of the running cluster. If ``store`` was given an object, this is that object."""
+        return cast("StoreClient", _require_cluster_running(self._store))
 
     @property
     def metrics(self) -> Metrics:
@@ -528,9 +570,25 @@ class Cluster:
     async def add_node(self, config: KubeletConfig | str) -> None:
         """Start another node, and wait until it is Ready. If only a name is given, the node gets the default
         configuration.
+
+        With ``data_dir`` or ``store``, the node returns at each start until its Node is deleted. Adding it again
+        after a restart is allowed, and can change its configuration.
         """
+        machines = _require_cluster_running(self._machines)
+        name = config if isinstance(config, str) else config.node_name
+        if name in self._restored_nodes and name in self.nodes:
+            self._restored_nodes.remove(name)
+            if config in (name, self.nodes[name].config):
+                await self.client.wait_for(Node, name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
+                return
+            await machines.remove_node(name)
         if isinstance(config, str):
-            config = _require_cluster_running(self._machines).default_config(config)
+            config = machines.default_config(config)
+        await self._start_node(config)
+        if self._stored_nodes is not None:
+            await self._stored_nodes.record_added(config)
+
+    async def _start_node(self, config: KubeletConfig) -> None:
         await (await self._create_node(config)).start(self.system)
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
         _require_cluster_running(self._machines).schedule_failures((config.node_name,))
@@ -549,8 +607,10 @@ class Cluster:
         move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
         deleted. Raises KeyError for an unknown node.
         """
-        await _require_cluster_running(self._machines).kill_node(name)
+        await _require_cluster_running(self._machines).kill_node(name, self.store)
         if evict:
+            if self._stored_nodes is not None:
+                await self._stored_nodes.record_eviction(name, is_evicted=True)
             await take_out_of_service(self.reader, name)
 
     async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
@@ -565,9 +625,11 @@ class Cluster:
         Raises KeyError for an unknown node.
         """
         machines = _require_cluster_running(self._machines)
-        if kind == "power" and (config := machines.get_killed_node_config(name)) is not None:
-            await self.add_node(config)
+        if kind == "power" and (config := machines.get_repairable_node_config(name)) is not None:
+            await self._start_node(config)
             await return_to_service(self.reader, name)
+            if self._stored_nodes is not None:
+                await self._stored_nodes.record_eviction(name, is_evicted=False)
         else:
             await machines.get_failure_injector().end_failure(name, kind)
 

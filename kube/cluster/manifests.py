@@ -2,6 +2,8 @@
 changed since the last start, so a restart keeps what was changed or deleted at run time.
 """
 
+import asyncio
+from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
 
@@ -9,17 +11,58 @@ import msgspec
 
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ConflictError
+from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.cluster.start import StartupTaskRunner
 from kube.sdk.client import Client
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem, read_objects
 from kube.store.kv import Store
 
 _DIGESTS_KEY: Final = b"/kube-actors/manifests"
 """Holds a digest of each applied manifest. It is not an API object, so that no webhook or policy can block it."""
+WEBHOOK_WAIT_SECONDS: Final = 5.0
+"""How long a start waits for a webhook that blocks a manifest. Its pod may be about to become ready."""
+_RETRY_SECONDS: Final = 0.5
 
 
-async def apply_changed_manifests(client: Client, store: Store, source: Any, *, has_data: bool) -> None:
+async def apply_changed_manifests(
+    client: Client, store: Store, source: Any, steps: StartupTaskRunner
+) -> None:
+    """A stored webhook that does not respond must not fail the start, because it may need a running cluster."""
     items: list[Any] = list(read_objects(source))
+    try:
+        await _apply_changed(client, store, items, has_data=steps.has_data)
+    except ApiError as error:
+        if not steps.has_data or not _is_webhook_unavailable(error):
+            raise
+        retrying = steps.continue_in_background(_apply_when_possible(client, store, items), "manifests")
+        if await wait_for_task(retrying, WEBHOOK_WAIT_SECONDS):
+            retrying.result()
+        else:
+            get_logger(USER).warning(
+                "some manifests are not applied yet, and will be when a webhook responds",
+                reason=error.message,
+            )
+
+
+def _is_webhook_unavailable(error: Exception) -> bool:
+    return isinstance(error, ApiError) and any(
+        each in error.message for each in ("failed calling webhook", "conversion webhook for")
+    )
+
+
+async def _apply_when_possible(client: Client, store: Store, items: list[Any]) -> None:
+    while True:
+        await asyncio.sleep(_RETRY_SECONDS)
+        try:
+            return await _apply_changed(client, store, items, has_data=True)
+        except Exception as error:
+            if not _is_webhook_unavailable(error):
+                get_logger(USER).error("the manifests could not be applied", error=str(error))
+                raise
+
+
+async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_data: bool) -> None:
     stored = (await store.range(_DIGESTS_KEY)).kvs
     before = msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
     digests = [_compute_digest(item) for item in items]
@@ -28,7 +71,19 @@ async def apply_changed_manifests(client: Client, store: Store, source: Any, *, 
         # If this start fails halfway, a rollback must find the earlier manifests changed, and apply them.
         await store.put(_DIGESTS_KEY, msgspec.json.encode([each for each in digests if each in before]))
     if stored:
-        await _apply_with_dependencies(client, changed, items)
+        try:
+            await _apply_with_dependencies(client, changed, items)
+        except ApiError as error:
+            if not _is_webhook_unavailable(error):
+                raise
+            # Another manifest may repair the webhook. Record each, so that no retry undoes changes made at run time.
+            applied = before.intersection(digests)
+            for item in changed:
+                with suppress(ApiError):
+                    await client.apply([item], force=True)
+                    applied.add(_compute_digest(item))
+                    await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(applied)))
+            raise
     elif has_data:
         await _apply_unless_conflicting(client, items)
     else:

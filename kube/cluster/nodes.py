@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -25,14 +26,18 @@ from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
+from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
+from kube.cluster.registration import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
+from kube.store.errors import StoreError
+from kube.store.kv import Store, WatchBatch, WatchFilter, WatchStream, prefix_end
 
 if TYPE_CHECKING:
     from kube.actors.node.cloud import SimulatedCloudProvider
@@ -42,7 +47,7 @@ if TYPE_CHECKING:
     from kube.actors.node.kubelet_api import KubeletApi
     from kube.cri.programs.runner import HostProgramRunner
 
-T = TypeVar("T", Node, Pod)
+T = TypeVar("T", bound=HasMetadata)
 TransportFactory = Callable[[str, UserInfo], Transport]
 """A function that takes a component's name and user and returns its transport."""
 
@@ -76,7 +81,8 @@ class ClusterNodes:
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
         self._killed: dict[str, KubeletNode] = {}
-        """The nodes that were powered off by ``kill_node``, by name."""
+        """The nodes that were powered off by ``kill_node``, by name, until their Node is deleted."""
+        self._deletions: WatchStream | None = None
         self._kwok_servers: dict[str, KubeletServer] = {}
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         seed = None if self._config.script is None else self._config.script.seed
@@ -113,19 +119,26 @@ class ClusterNodes:
             chance=rng.fork("cloud"),
             make=partial(default_node_config, grace_period=self._config.node_monitor_grace_period),
             start=start,
-            stop=self._remove_node,
+            stop=self.remove_node,
         )
 
-    async def _remove_node(self, name: str) -> None:
+    async def remove_node(self, name: str) -> None:
         self._killed.pop(name, None)
         if self._fakes is not None:
             await self._fakes.stop_machine(name)
         if name in self._nodes:
             await self._nodes.pop(name).kill()
 
-    async def recover_autoscaled_nodes(self) -> None:
-        if self.cloud is not None and self._config.data_dir is not None:
-            self.cloud.restart_autoscaled_nodes(await self._list_with_retry(Node))
+    async def find_autoscaled_nodes(self) -> list[KubeletConfig]:
+        """Returns the nodes that the autoscaler added in an earlier run."""
+        if self.cloud is None or self._config.data_dir is None:
+            return []
+        return list(self.cloud.iter_autoscaled_configs(await self._list_with_retry(Node)))
+
+    def launch_autoscaled_nodes(self, configs: Iterable[KubeletConfig]) -> None:
+        if self.cloud is not None:
+            for config in configs:
+                self.cloud.launch_machine(config, 0.0)
 
     def allocate_initial_pod_cidrs(self) -> Iterator[str]:
         """Yields a pod CIDR for each initial node of a new cluster, as the nodeipam controller would. The
@@ -167,12 +180,39 @@ class ClusterNodes:
         usual = (default_node_config(number, self._config.node_monitor_grace_period) for number in count())
         return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
-    async def kill_node(self, name: str) -> None:
+    async def kill_node(self, name: str, store: Store) -> None:
         """Powers off a node. Raises KeyError if the node is not running."""
         if name not in self._nodes:
             raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         node = self._killed[name] = self._nodes.pop(name)
         await node.kill()
+        with suppress(StoreError):  # a node can be killed while the store is unavailable
+            if self._deletions is None:
+                watch = await store.watch(
+                    NODE_KEY_PREFIX,
+                    prefix_end(NODE_KEY_PREFIX),
+                    filters=(WatchFilter.NOPUT,),
+                    sink=self._forget_deleted_nodes,
+                )
+                self._stop_watching_deletions()  # a concurrent call may have started one too
+                self._deletions = watch
+            if not (await store.range(NODE_KEY_PREFIX + name.encode())).kvs:
+                self._killed.pop(name, None)
+
+    def _forget_deleted_nodes(self, batch: WatchBatch) -> None:
+        for event in batch.events:
+            self._killed.pop(event.kv.key.removeprefix(NODE_KEY_PREFIX).decode(), None)
+        if batch.error is not None:
+            self._deletions = None
+
+    def _stop_watching_deletions(self) -> None:
+        if self._deletions is not None:
+            self._deletions.cancel()
+
+    def get_repairable_node_config(self, name: str) -> KubeletConfig | None:
+        """Like ``get_killed_node_config``, but an initial node can return even after its Node was deleted."""
+        initial = (each for each in self.configs if each.node_name == name and name not in self._nodes)
+        return self.get_killed_node_config(name) or next(initial, None)
 
     def get_killed_node_config(self, name: str) -> KubeletConfig | None:
         """Returns the configuration of a node stopped by ``kill_node``, or None if it was not killed or is
@@ -204,15 +244,7 @@ class ClusterNodes:
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
 
     async def _list_with_retry(self, kind: type[T]) -> Iterable[T]:
-        """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a
-        busy machine.
-        """
-        while True:
-            try:
-                return await TypedClient(self._loopback.admin_transport(KUBELET)).list(kind)
-            except ApiError as error:
-                if not is_too_many_requests(error):
-                    raise
+        return await list_with_retry(TypedClient(self._loopback.admin_transport(KUBELET)), kind)
 
     def find_kubelet(self, name: str) -> kubelets.KubeletStreamingAPI | None:
         found = self._nodes.get(name) or self._killed.get(name)
@@ -310,6 +342,7 @@ class ClusterNodes:
 
     async def aclose(self) -> None:
         """Stops all containers, and then the host programs."""
+        self._stop_watching_deletions()
         try:
             if self._fakes is not None:
                 await self._fakes.aclose()
@@ -318,6 +351,18 @@ class ClusterNodes:
         finally:
             if self._programs is not None:
                 await self._programs.aclose()
+
+
+async def list_with_retry(client: TypedClient, kind: type[T]) -> Sequence[T]:
+    """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a busy
+    machine.
+    """
+    while True:
+        try:
+            return (await client.list(kind)).items
+        except ApiError as error:
+            if not is_too_many_requests(error):
+                raise
 
 
 def _create_host_program_runner(

@@ -1,9 +1,11 @@
 """The last steps of a cluster's start, which wait until pods can be created and bound."""
 
+import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from kube.actors.controller_manager import WaitSynced
+from kube.actors.node.kubelet import WaitRegistered
 from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
@@ -38,7 +40,16 @@ async def wait_until_usable(
         lambda request: request.resource.plural in ("nodes", "leases"),
         lambda: next((f"node {name} {why}" for name, why in late.items()), ""),
     )
-    await steps.wait_until_done_or_blocked(_wait_for_nodes(reader, controllers, late))
+
+    async def wait_for_nodes() -> None:
+        if steps.has_data:  # until its kubelet has registered, a Node has the status of the previous run
+            kubelets = filter(None, (system.lookup(f"/kubelet-{name}") for name in late))
+            await asyncio.gather(
+                *(each.ask(WaitRegistered(), timeout=STARTUP_TIMEOUT_SECONDS) for each in kubelets)
+            )
+        await _wait_for_nodes(reader, controllers, late)
+
+    await steps.wait_until_done_or_blocked(wait_for_nodes())
     steps.begin_startup_step("the system namespaces were", _is_namespace_setup_request)
     await steps.wait_until_done_or_blocked(_wait_for_namespaces(reader, controllers, has_data=steps.has_data))
 

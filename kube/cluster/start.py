@@ -4,6 +4,7 @@ Stored policies, webhooks, quotas and roles can block a startup step. Users need
 such objects, so startup logs a warning and continues while the blocked step finishes in the background.
 """
 
+import asyncio
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
@@ -30,9 +31,11 @@ def _match_any_request(_: object) -> bool:
 
 
 class StartupTaskRunner:
-    def __init__(self, *, has_data: bool = False) -> None:
-        self.has_data = has_data
+    def __init__(self) -> None:
+        self.has_data = False
         """Whether the store has the objects of an earlier cluster."""
+        self.timeout: asyncio.Timeout | None = None
+        """The limit of the whole start, while it is in force."""
         self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
@@ -77,6 +80,19 @@ class StartupTaskRunner:
             return task.result()
         except ApiError as error:  # for example, a stored object cannot be decoded
             return self._warn_not_ready(error.message)
+
+    def continue_in_background(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
+        """Runs ``work`` until the cluster stops. It must report its own errors."""
+        return self._tasks.start(work, name=name)
+
+    def report_progress(self) -> None:
+        """Keeps a step that is only large from timing out."""
+        self._waited = 0.0
+        timeout = self.timeout
+        if timeout is not None and not timeout.expired():
+            deadline = asyncio.get_running_loop().time() + STARTUP_TIMEOUT_SECONDS
+            if deadline - (timeout.when() or 0.0) > CHECK_INTERVAL_SECONDS:
+                timeout.reschedule(deadline)
 
     def timeout_error(self, seconds: float) -> TimeoutError:
         """Returns the error to raise when startup times out."""

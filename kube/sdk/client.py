@@ -58,6 +58,7 @@ from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
+from kube.client.kubeconfig.reloading import follow_credentials
 from kube.client.typed import (
     PatchBody,
     PatchName,
@@ -182,13 +183,14 @@ class Client(TypedClient):
         resources: ResourceTable | None = None,
     ) -> Self:
         """Returns an HTTP client for a kubeconfig object or file. The default is ``$KUBECONFIG`` or the
-        kubeconfig in the home directory.
+        kubeconfig in the home directory. If the file gets a new certificate or token, the client uses it.
 
         Raises KubeconfigError if the kubeconfig is missing or invalid.
         """
         config = path if isinstance(path, Kubeconfig) else kubeconfig.load(path)
         connection = config.checked_connection(context)
-        return cls(HTTPTransport(connection), resources=resources, namespace=connection.namespace)
+        transport = HTTPTransport(connection, credentials=follow_credentials(config, context, connection))
+        return cls(transport, resources=resources, namespace=connection.namespace)
 
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""

@@ -58,14 +58,14 @@ class SimulatedCloudProvider:
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
             self.launch_machine(group.config(name, zone, usual), draw_if_distribution(group.boot, self._rng))
 
-    def restart_autoscaled_nodes(self, nodes: Iterable[Node]) -> None:
-        """Start the machines of the Nodes that were added in an earlier run of the cluster."""
+    def iter_autoscaled_configs(self, nodes: Iterable[Node]) -> Iterator[KubeletConfig]:
+        """Yields the configurations of the Nodes that were added in an earlier run of the cluster."""
         unused = self._unused_node_configs()
         for node in nodes:
             name, zone = node.metadata.name, node.metadata.labels.get(ZONE_LABEL, "")
             group = find_node_group(self._groups, name, {})
             if group is not None and group.max is not None and name not in self._addresses:
-                self.launch_machine(group.config(name, zone, next(unused)), 0.0)
+                yield group.config(name, zone, next(unused))
 
     async def delete(self, name: str) -> None:
         self.upcoming.pop(name, None)

@@ -55,7 +55,11 @@ class Compare(Request[list[str]]):
         """The expected pods, or None for the kubelet's cached pods."""
 
 
-class Kubelet(Actor[ListWatchResultMessage | Compare]):
+class WaitRegistered(Request[None]):
+    """A request that is answered once the kubelet has registered its Node and written its status."""
+
+
+class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
     """The kubelet actor. Startup completes once the Node is registered. Stopping it leaves the Node, its pods
     and their containers untouched.
 
@@ -129,7 +133,9 @@ class Kubelet(Actor[ListWatchResultMessage | Compare]):
 
     # Pods
 
-    def receive(self, message: ListWatchResultMessage | Compare) -> Reply[list[str]] | None:
+    def receive(self, message: ListWatchResultMessage | Compare | WaitRegistered) -> Reply[list[str]] | None:
+        if isinstance(message, WaitRegistered):
+            return None
         stream = self._stream
         assert stream is not None
         if isinstance(message, Compare):

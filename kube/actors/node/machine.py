@@ -185,6 +185,7 @@ class KubeletNode(ABC):
         """Simulates a power failure: heartbeats stop and containers are lost, and the API server is not notified."""
         if self.ref is not None and self._system is not None:
             await self._system.stop_actor(self.ref)
+        self.nodes.broadcaster.remove_client(self.config.node_name)
         self.ref = self.server = self._system = None
 
 

@@ -128,7 +128,7 @@ class ControlPlaneRegistry:
             # release.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
-                table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
+                table, new, wanted, before=before, alive=await self.list_live_identities(), existing=nodes
             )
             revision = found.kvs[0].mod_revision if found.kvs else 0
             try:
@@ -142,7 +142,7 @@ class ControlPlaneRegistry:
             if result.succeeded:
                 return entered[-1]
 
-    async def _live_identities(self) -> frozenset[str]:
+    async def list_live_identities(self) -> frozenset[str]:
         found = await self._store.range(LIVENESS_KEY_PREFIX, prefix_end(LIVENESS_KEY_PREFIX), keys_only=True)
         return frozenset(kv.key.removeprefix(LIVENESS_KEY_PREFIX).decode() for kv in found.kvs)
 

@@ -33,11 +33,11 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
     return wanted or stored
 
 
-async def store_kubernetes_version(store: KV, version: str) -> None:
+async def store_kubernetes_version(store: KV, version: str, *, may_upgrade: bool = True) -> None:
     """Raises StoreError, or ConfigurationError if the store is too full to record an upgrade."""
     found = (await store.range(KEY)).kvs
     stored = found[0].value.decode() if found else _VERSION_IF_UNRECORDED
-    if stored != version:
+    if stored != version and (may_upgrade or not found):
         try:
             await store.optimistic_put(KEY, version.encode(), found[0].mod_revision if found else 0)
         except NoSpaceError as error:

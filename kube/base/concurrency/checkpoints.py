@@ -79,11 +79,14 @@ QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 """
 
 
-async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
+async def checkpoint(
+    cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None, flow: Hashable = None
+) -> None:
     """Yields to other tasks if the time slice of ``queue`` is used up.
 
     - ``cost``: the estimated microseconds of the caller's next work. A simulated clock can't measure them.
     - ``queue``: the kind of work, such as "pods". Defaults to the value that this task passed last.
+    - ``flow``: the waiting tasks of a queue are served round-robin by this value.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -91,7 +94,7 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
         QUEUE.set(queue)
     scheduler = get_checkpoint_scheduler()
     if not scheduler.may_continue_without_yielding(cost, queue):
-        await scheduler.wait_for_time_slice(cost, queue)
+        await scheduler.wait_for_time_slice(cost, queue, flow)
 
 
 async def admit_request(

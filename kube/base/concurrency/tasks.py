@@ -95,7 +95,8 @@ class TaskOwner:
             self._on_error(task, exception)
 
     def _record_failure(self, task: asyncio.Task[Any], exception: BaseException) -> None:
-        get_logger(__name__).error("task failed", task=task.get_name(), exc_info=exception)
+        # Only this logger is printed if the program has not configured logging.
+        get_logger(USER).error("task failed", task=task.get_name(), exc_info=exception)
         if self.failure is None:
             self.failure = exception
 

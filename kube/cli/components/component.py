@@ -26,6 +26,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import in_cluster
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.kubeconfig.connection import Connection
+from kube.client.kubeconfig.reloading import KubeconfigCredentials, follow_credentials
 from kube.tracing.options import TracingOptions
 
 Say = Callable[[str], None]
@@ -69,10 +70,10 @@ def run_component(
     run(
         _run_component_until_stopped(
             what,
-            load_connection(path),
+            *load_connection(path),
             start,
             context.obj,
-            context.meta.get(SERVER),
+            serve=context.meta.get(SERVER),
             readiness=readiness or {},
         )
     )
@@ -81,10 +82,11 @@ def run_component(
 async def _run_component_until_stopped(
     what: str,
     connection: Connection,
+    credentials: KubeconfigCredentials | None,
     start: Start,
     traces: TracingOptions | None,
-    serve: Any,
     *,
+    serve: Any,
     readiness: ReadinessChecks,
 ) -> None:
     def print_status(does: str) -> None:
@@ -95,7 +97,9 @@ async def _run_component_until_stopped(
     clock, metrics = SystemClock(), Metrics()
     async with AsyncExitStack() as stack:
         own = create_cause_factory(traces, clock, stack)
-        transport = HTTPTransport(connection, clock=clock, tracer=own.tracer, metrics=metrics)
+        transport = HTTPTransport(
+            connection, clock=clock, credentials=credentials, tracer=own.tracer, metrics=metrics
+        )
         stack.push_async_callback(transport.aclose)
         await _check_api_reachable(transport, connection)
         async with ActorSystem(clock=clock, metrics=metrics, causes=own) as system:
@@ -119,14 +123,16 @@ async def _check_api_reachable(transport: HTTPTransport, connection: Connection)
         raise CommandError(f"cannot reach the API server at {connection.server}: {why}") from None
 
 
-def load_connection(path: Path | None) -> Connection:
+def load_connection(path: Path | None) -> tuple[Connection, KubeconfigCredentials | None]:
     """Loads the connection settings for the API server. Raises CommandError or click.UsageError."""
     if path is None and in_cluster.build_in_cluster_entries(os.environ) is None:
         # Don't default to kubectl's current context: it may be any cluster, and most clusters already run
         # these components.
         raise click.UsageError("Missing option '--kubeconfig'.")
     try:
-        return files.load(path).checked_connection()
+        config = files.load(path)
+        connection = config.checked_connection()
+        return connection, follow_credentials(config, None, connection)
     except errors.KubeconfigError as error:
         raise error_with_path(path, error) from None
 

@@ -55,7 +55,10 @@ class ServiceAccountTransport(HTTPTransport):
     """
 
     def __init__(self, manager: HTTPTransport, clock: Clock, metrics: Metrics) -> None:
-        super().__init__(manager.connection, clock=clock, tracer=manager.tracer, metrics=metrics)
+        credentials = manager._plugin  # noqa: SLF001  # an attribute of the base class
+        super().__init__(
+            manager.connection, clock=clock, credentials=credentials, tracer=manager.tracer, metrics=metrics
+        )
         self._registry = metrics
         self._accounts: dict[str, HTTPTransport] = {}
 

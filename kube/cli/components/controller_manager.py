@@ -142,7 +142,7 @@ async def _find_permitted_controllers(client: TypedClient, names: Sequence[str])
 def _load_root_ca(kubeconfig: Path | None, file: Path | None) -> str:
     """Returns the root CA as PEM, or "" if neither the file nor the kubeconfig provides one. Raises CommandError."""
     try:
-        data = load_connection(kubeconfig).ca if file is None else file.read_bytes()
+        data = load_connection(kubeconfig)[0].ca if file is None else file.read_bytes()
         return pem.normalize_certificates(data).decode() if data else ""
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"--root-ca-file {file or kubeconfig}: {error}") from None

@@ -35,6 +35,8 @@ class SimulatedContainer(Struct, eq=False):
     program: "ContainerProcessOrTask | None" = None
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""
+    steady_start: float | None = None
+    """The start time by the probes' ``SteadyWallClock``, from the first probe on."""
 
 
 class SimulatedPod:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping
 
 from kube.api.types.core_v1 import Probe
-from kube.base.clock import Clock
+from kube.base.clock import Clock, SteadyWallClock
 from kube.cri.interface import ContainerState, NotFoundError
 from kube.cri.simulated.behaviour import has_readiness_annotation
 from kube.cri.simulated.pod import SimulatedContainer
@@ -16,7 +16,7 @@ class SimulatedProbes:
 
     def __init__(self, runtime: SimulatedRuntime, clock: Clock) -> None:
         self._runtime = runtime
-        self._clock = clock
+        self._clock = SteadyWallClock(clock)
 
     def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
         return has_readiness_annotation(annotations, container)
@@ -30,7 +30,9 @@ class SimulatedProbes:
             return False, "the container is not running"
         if container.config is not None:
             return await self._probe_host_program(container, pod_ip, probe)
-        age, behaviour = self._clock.now() - container.status.started_at, container.behaviour
+        if container.steady_start is None:
+            container.steady_start = self._clock.convert_past(container.status.started_at)
+        age, behaviour = self._clock.now() - container.steady_start, container.behaviour
         match kind:
             case "Liveness":
                 good = age < behaviour.live_until and behaviour.liveness.value_at(age)

@@ -50,7 +50,7 @@ class ProbeRunner(Protocol):
 
 
 class ProbeState(Struct):
-    """The state of one probe for one container instance. ``due`` is the wall time of the next attempt."""
+    """The state of one probe for one container instance. ``due`` is the steady time of the next attempt."""
 
     kind: Kind
     probe: Probe

@@ -68,7 +68,7 @@ class EvictionManager:
 
     async def synchronize(self) -> None:
         """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or OSError."""
-        state, now = self._state, self._state.clock.now()
+        state, now = self._state, self._state.steady.now()
         found = await self._find_starved_resources()
         self._last_observed |= {each.condition: now for each in found}
         state.pressures = frozenset(

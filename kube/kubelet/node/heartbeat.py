@@ -214,7 +214,8 @@ class NodeHeartbeat:
         images = await state.images.list_images()
         if (error := await state.runtime.status()) != state.runtime_error:
             state.runtime_error, self._outdated = error, True
-        is_due = now - self._reported >= config.node_status_report_frequency
+        # After a step of the wall clock backwards, the status is written at once.
+        is_due = not 0 <= now - self._reported < config.node_status_report_frequency
         if is_due or self._outdated or images != self._images or state.pressures != self._pressures:
             await self._post_status(images, now, due=is_due)
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kube.api.helpers.qos import GUARANTEED, get_pod_qos_class
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
-from kube.base.clock import Clock
+from kube.base.clock import Clock, SteadyWallClock
 from kube.client.events import NORMAL, WARNING, EventRecorder
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeServiceError
@@ -75,6 +75,8 @@ class NodeState:
         self.probes = probes
         self.recorder = recorder
         self.clock = clock
+        self.steady = SteadyWallClock(clock)
+        """The clock of probes, back-offs and retries. Timestamps come from ``clock``."""
         self.registrar = registrar
         """The client that registers the Node. Unlike the kubelet's client, it may set restricted labels."""
         self.declared = declared

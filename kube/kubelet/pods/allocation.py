@@ -108,10 +108,10 @@ class PodResourceAllocation:
                     "Pod resize error", pod, pod.metadata.generation, str(error)
                 )
                 node.record_warning(events.pod_reference(pod), events.RESIZE_ERROR, message)
-            return node.clock.now() + RETRY_SECONDS
+            return node.steady.now() + RETRY_SECONDS
         if (generation := resize.mark_containers_resized(waiting)) is not None:
             message = format_resize_event_message("Pod resize completed", pod, generation)
             node.record_event(events.pod_reference(pod), events.RESIZE_COMPLETED, message)
         if not resize.conditions:
             self.resize = None
-        return node.clock.now() + PENDING_RESIZE_RETRY_SECONDS if resize.is_pending else None
+        return node.steady.now() + PENDING_RESIZE_RETRY_SECONDS if resize.is_pending else None

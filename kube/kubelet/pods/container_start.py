@@ -15,6 +15,7 @@ from kube.cri.interface import (
     RESTART_POLICY,
     ContainerConfig,
     ContainerState,
+    ContainerStatus,
     PodStatus,
     RuntimeServiceError,
 )
@@ -48,6 +49,7 @@ class ContainerStarter:
         self._next_retry_time: float | None = None
         self._node = node
         self._retry_times: dict[str, float] = {}
+        self._exit_times: dict[str, float] = {}
         self._images: ImagePuller | None = None
 
     @property
@@ -61,7 +63,7 @@ class ContainerStarter:
         self._retry_times.clear()
 
     def pop_next_retry_time(self) -> float | None:
-        """Returns and clears the earliest wall time at which a waiting container can be retried."""
+        """Returns and clears the earliest steady time at which a waiting container can be retried."""
         due, self._next_retry_time = self._next_retry_time, None
         return due
 
@@ -93,7 +95,7 @@ class ContainerStarter:
             return False
         if start.after is not None:
             self._get_restart_backoff(pod).next(
-                _backoff_key(container), start.after.finished_at, self._node.clock.now()
+                _backoff_key(container), self._get_exit_time(start.after), self._node.steady.now()
             )
         fault = verify_run_as_non_root(pod, container)
         if not fault and (container.env or container.env_from):
@@ -125,6 +127,8 @@ class ContainerStarter:
         self.under_way[container_id] = reference
         self.waiting.pop(container.name, None)
         self._retry_times.pop(container.name, None)
+        if start.after is not None:
+            self._exit_times.pop(start.after.id, None)
         if (hook := helper.post_start(pod, container, container_id, status)) is not None:
             self.hooked[container_id] = self.under_way[container_id] = None
             self._node.record_event(reference, events.STARTED_CONTAINER, "Container started")
@@ -151,7 +155,7 @@ class ContainerStarter:
         )
 
     def _is_backing_off(self, pod: Pod, start: StartContainerAction, reference: ObjectReference) -> bool:
-        name, now = start.container.name, self._node.clock.now()
+        name, now = start.container.name, self._node.steady.now()
         held = self._retry_times.get(name, 0.0)
         if held > now:
             self._schedule_retry(held)
@@ -159,7 +163,7 @@ class ContainerStarter:
         if start.after is None:
             return False
         key = _backoff_key(start.container)
-        due = self._get_restart_backoff(pod).next_attempt_time(key, start.after.finished_at)
+        due = self._get_restart_backoff(pod).next_attempt_time(key, self._get_exit_time(start.after))
         if due <= now:
             return False
         if self.waiting.get(name, ("", ""))[0] != "CrashLoopBackOff":
@@ -174,6 +178,9 @@ class ContainerStarter:
             )
         self._schedule_retry(due)
         return True
+
+    def _get_exit_time(self, exited: ContainerStatus) -> float:
+        return self._exit_times.setdefault(exited.id, self._node.steady.convert_past(exited.finished_at))
 
     async def _ensure_images(
         self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
@@ -266,7 +273,7 @@ class ContainerStarter:
         self._delay_container_retry(container)
 
     def _delay_container_retry(self, container: Container) -> None:
-        self._retry_times[container.name] = again = self._node.clock.now() + RETRY_SECONDS
+        self._retry_times[container.name] = again = self._node.steady.now() + RETRY_SECONDS
         self._schedule_retry(again)
 
     def _schedule_retry(self, at: float) -> None:

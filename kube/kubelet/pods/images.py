@@ -57,7 +57,7 @@ class ImagePuller:
             return None, None
         if parse_image_name(container.image) is None and not self._is_host_program(container.image):
             self._report_invalid_name(container, reference)
-            return None, self._node.clock.now() + RETRY_SECONDS
+            return None, self._node.steady.now() + RETRY_SECONDS
         pulled = self._pulled.get(container.image)
         if pulled is not None:
             return pulled, None
@@ -96,7 +96,7 @@ class ImagePuller:
             self._node.record_warning(reference, events.ERR_IMAGE_NEVER_PULL, message)
             self._node.record_warning(reference, events.FAILED, "Error: ErrImageNeverPull")
         self._waiting[container.name] = "ErrImageNeverPull", message
-        return self._node.clock.now() + RETRY_SECONDS
+        return self._node.steady.now() + RETRY_SECONDS
 
     def _report_invalid_name(self, container: Container, reference: ObjectReference) -> None:
         image = quote(container.image)
@@ -116,7 +116,7 @@ class ImagePuller:
         background: BackgroundRunner,
     ) -> float | None:
         name, image = container.name, container.image
-        now = self._node.clock.now()
+        now = self._node.steady.now()
         backoff = self._node.image_backoff(pod.metadata.uid)
         due = backoff.retry_time_after_last_attempt(image, now)
         if due > now:
@@ -142,11 +142,11 @@ class ImagePuller:
         return self._pull_image(pod, name, spec, reference)
 
     async def _pull_image(self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference) -> None:
-        started = self._node.clock.now()
+        started = self._node.steady.now()
         try:
             image = await self._node.helper.pull_image(pod, spec)
         except RuntimeServiceError as error:
-            now = self._node.clock.now()
+            now = self._node.steady.now()
             self._node.image_backoff(pod.metadata.uid).next(spec.image, now, now)
             self._errors[spec.image] = str(error)
             self._waiting[name] = "ErrImagePull", str(error)
@@ -155,7 +155,7 @@ class ImagePuller:
             )
             self._node.record_warning(reference, events.FAILED, "Error: ErrImagePull")
         else:
-            took = duration_from_seconds(round(self._node.clock.now() - started, 3))
+            took = duration_from_seconds(round(self._node.steady.now() - started, 3))
             self._pulled[spec.image] = image.id
             self._errors.pop(spec.image, None)
             self._node.notify_node_changed()

@@ -55,7 +55,7 @@ class PodRuntime:
         self.replaced: Mapping[str, str] = EMPTY_MAP
         """Maps each container name to the ID of the last instance that was killed because its image changed."""
         self.wake_at: float | None = None
-        """The wall time at which the next sync is due, or None."""
+        """The steady time at which the next sync is due, or None."""
         self._node = node
         self._starter: ContainerStarter | None = None
         self.probes = ProbeManager(node)
@@ -120,10 +120,12 @@ class PodRuntime:
                 break
             started = not probed
         else:
-            self._schedule_sync(self._node.clock.now())
+            self._schedule_sync(self._node.steady.now())
         self._schedule_sync(self.starter.pop_next_retry_time())
         changed, self._has_changes = self._has_changes, False
-        self._schedule_sync(await self._node.helper.refresh_volumes(self.pod, self.status, changed=changed))
+        self._schedule_sync_at_wall_time(
+            await self._node.helper.refresh_volumes(self.pod, self.status, changed=changed)
+        )
         self._schedule_sync(await self.allocation.actuate_resize(self.pod, self.status))
 
     def evict(self, reason: str, message: str) -> None:
@@ -144,7 +146,7 @@ class PodRuntime:
             return False
         deadline = started_at + seconds
         if self._node.clock.now() < deadline:
-            self._schedule_sync(deadline)
+            self._schedule_sync_at_wall_time(deadline)
             return False
         self.finished = True
         self.ended = "Failed", DEADLINE_EXCEEDED, DEADLINE_MESSAGE
@@ -208,7 +210,7 @@ class PodRuntime:
         else:
             return True
         self._node.record_warning(events.pod_reference(pod), reason, message)
-        self._schedule_sync(self._node.clock.now() + RETRY_SECONDS)
+        self._schedule_sync(self._node.steady.now() + RETRY_SECONDS)
         return False
 
     def on_dependency_changed(self) -> None:
@@ -221,7 +223,7 @@ class PodRuntime:
 
     def _restart_all_containers(self, background: BackgroundRunner) -> None:
         """Remove all containers. The next sync starts them again, init containers first (KEP-5532)."""
-        now = self._node.clock.now()
+        now = self._node.steady.now()
         if now < self._reset_due:
             self._schedule_sync(self._reset_due)
             return
@@ -274,6 +276,10 @@ class PodRuntime:
             replaced=self.replaced,
             resize=self.allocation.resize,
         )
+
+    def _schedule_sync_at_wall_time(self, at: float | None) -> None:
+        if at is not None:
+            self._schedule_sync(at + self._node.steady.correction)
 
     def _schedule_sync(self, at: float | None) -> None:
         """Schedules a sync no later than ``at``. Does nothing if ``at`` is None."""

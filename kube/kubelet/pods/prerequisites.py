@@ -34,13 +34,13 @@ class VolumeChecker:
 
     async def check_volumes(self, pod: Pod) -> float | None:
         """Returns None if the volumes can be set up. Otherwise, records an event for each failing volume, and
-        returns the wall time at which to check again. Raises ApiError.
+        returns the steady time at which to check again. Raises ApiError.
         """
         node = self._node
         volumes = _volumes_needing_prerequisite_check(pod, node.objects) if pod.spec.volumes else None
         if not volumes:
             return None
-        now = node.clock.now()
+        now = node.steady.now()
         if now < self._due:
             return self._due
         reason, complaints = (

@@ -62,7 +62,7 @@ class ProbeManager:
 
     async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:
         """Runs the probes that are due, and returns the time at which the next probe is due."""
-        now, ip = self._node.clock.now(), self._node.pod_ip(status)
+        now, ip = self._node.steady.now(), self._node.pod_ip(status)
         next_due: float | None = None
         sidecars = [each for each in pod.spec.init_containers if is_sidecar(each)]
         for container in (*sidecars, *pod.spec.containers):
@@ -117,7 +117,7 @@ class ProbeManager:
             probed = reported is not None and reported.container_id.endswith(known.id)
             probes = self.probes[known.id] = ContainerProbes(
                 container,
-                known.started_at,
+                self._node.steady.convert_past(known.started_at),
                 implied_readiness=implied,
                 started=probed and reported is not None and reported.started is True,
                 ready=probed and reported is not None and reported.ready,
@@ -143,7 +143,7 @@ class ProbeManager:
         """Runs a probe and returns whether it succeeded. If the probe could not be run at all, no result is
         recorded.
         """
-        kind, clock = prober.kind, self._node.clock
+        kind, clock = prober.kind, self._node.steady
         try:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
         except RuntimeServiceError as error:

@@ -26,7 +26,7 @@ class SyncRetryTracker:
         """Reports a failure and returns the seconds until the next attempt. A repeated error gets only one
         log line and one event.
         """
-        now = self._node.clock.now()
+        now = self._node.steady.now()
         self._backoff.next("", now, now)
         delay = self._backoff.get("")
         expected = isinstance(error, (ApiError, RuntimeServiceError))

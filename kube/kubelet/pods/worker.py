@@ -84,7 +84,9 @@ class PodWorker:
 
     async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await checkpoint(_SYNC_COST_MICROSECONDS, "pods")
+            # After a restart, new pods must not wait behind all the existing ones.
+            is_taken_over = self.stage is PodWorkerLifecycleStage.ADMISSION and self.pod.status.start_time
+            await checkpoint(_SYNC_COST_MICROSECONDS, "pods", "taken over" if is_taken_over else None)
             self._dirty = False
             self.cancel_timer()
             try:
@@ -177,7 +179,7 @@ class PodWorker:
         await self._write_status(status)
         self._runtime.free_idle_start_stop_helpers()
         if self._runtime.wake_at is not None and not self._dirty:
-            self._schedule_sync(self._runtime.wake_at - node.clock.now())
+            self._schedule_sync(self._runtime.wake_at - node.steady.now())
 
     def _sync_deferred_pods(self) -> None:
         for waiting in self._node.deferred_pod_uids():
@@ -219,7 +221,7 @@ class PodWorker:
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
         # A failed attempt to stop the pod clears ``_kill`` and schedules its own retry.
         if self._kill is not None:
-            self._schedule_sync(due - self._node.clock.now())
+            self._schedule_sync(due - self._node.steady.now())
 
     def _effective_grace_period(self) -> float:
         if self._is_evicted:

@@ -36,7 +36,9 @@ class LocalVolumeExpander:
     async def sync(self, pod: Pod) -> float:
         """Checks a running pod's volumes if that is due, and returns the wall time of the next check."""
         uid, now = pod.metadata.uid, self._node.clock.now()
-        if self._check_at.setdefault(uid, now) <= now:
+        due = self._check_at.setdefault(uid, now)
+        has_clock_stepped_back = now + CHECK_INTERVAL_SECONDS < due < inf
+        if due <= now or has_clock_stepped_back:
             claims = filter(None, (get_claim_name(pod, volume) for volume in pod.spec.volumes))
             again = [await self._check_claim(pod, name) for name in claims]
             self._check_at[uid] = now + CHECK_INTERVAL_SECONDS if any(again) else inf

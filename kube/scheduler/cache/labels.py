@@ -20,16 +20,26 @@ class LabelColumn:
         self.values: list[str | None] = [None]
         self.index: dict[str | None, int] = {None: 0}
         self.sizes = [0]
+        self._free: list[int] = []
+        """The codes that no node has any more. Their value is None until they are reused."""
 
     def put(self, row: int, value: str | None) -> None:
         code = self.index.get(value)
         if code is None:
-            code = self.index[value] = len(self.values)
-            self.values.append(value)
-            self.sizes.append(0)
-        self.sizes[self.codes.item(row)] -= 1
+            if not self._free:
+                self._free.append(len(self.values))
+                self.values.append(None)
+                self.sizes.append(0)
+            code = self.index[value] = self._free.pop()
+            self.values[code] = value
+        old = self.codes.item(row)
+        self.sizes[old] -= 1
         self.sizes[code] += 1
         self.codes[row] = code
+        if old and not self.sizes[old]:
+            del self.index[self.values[old]]
+            self.values[old] = None
+            self._free.append(old)
 
 
 class LabelColumns:
@@ -47,6 +57,9 @@ class LabelColumns:
             if key not in new:
                 del self._by_key[key][row]
                 self._update_column(key, row, None)
+                if not self._by_key[key]:
+                    del self._by_key[key]
+                    self._columns.pop(key, None)
         for key, value in new.items():
             if old.get(key) != value:
                 self._by_key.setdefault(key, {})[row] = value

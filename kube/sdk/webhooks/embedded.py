@@ -37,6 +37,8 @@ async def serve_in_process(
             if len(replicas) == 1:
                 await _uninstall(name, client)
             replicas.remove(reviewer)
+            if not replicas:
+                del cluster.handlers[name + DOMAIN]
             await reviewer.aclose()
 
 
