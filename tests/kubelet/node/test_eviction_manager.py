@@ -42,7 +42,7 @@ async def synchronized(disk, monkeypatch):
         for uid, phase in phases.items()
     ]
     state = SimpleNamespace(
-        clock=FakeClock(), config=KubeletConfig(node_name="n", node_ip="10.0.0.1"), runtime=disk
+        steady=FakeClock(), config=KubeletConfig(node_name="n", node_ip="10.0.0.1"), runtime=disk
     )
     state.node = Node(metadata=ObjectMeta(name="n"))
     state.record_warning = lambda *_: None
