@@ -81,6 +81,7 @@ __all__ = ("Cluster", "ClusterConfig")
 T = TypeVar("T")
 
 _MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
+_PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
@@ -185,6 +186,7 @@ class Cluster:
         await import_in_thread(
             *(("kube.actors.scheduler.actor",) if config.scheduler else ()),
             *controller_modules(name for name in self._controllers if name not in ACTIVATION),
+            *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
             *(("kube.cluster.restart",) if config.data_dir is not None or config.store is not None else ()),
         )
@@ -263,6 +265,7 @@ class Cluster:
         )
         if (original := self.config.snapshot_contents) is not None:
             await machines.restore_from_snapshot(original.killed)
+        await machines.recover_program_files()
         autoscaled = await machines.find_autoscaled_nodes()
         if steps.has_data and original is None and self._stored_nodes is not None:
             steps.begin_startup_step("the statuses of the previous run were")
@@ -294,8 +297,8 @@ class Cluster:
         return added
 
     async def stop(self) -> None:
-        """Stop everything. The pods' programs get two seconds to clean up, and then so do the application's
-        actors. Idempotent.
+        """Stop everything. The pods' programs get two seconds to clean up, or ``shutdown_grace_period``. Then
+        the application's actors get two seconds. Idempotent.
 
         If the caller is cancelled, shutdown completes before CancelledError is raised. If the cluster has
         failed, raises the cause, unless ``wait`` already has. Raises StopTimeoutError if an actor ignored its
@@ -483,6 +486,15 @@ class Cluster:
     def reader(self) -> TypedClient:
         """Like ``client``, but it returns the cached objects without copying them. The objects must not be modified."""
         return self._api.reader
+
+    async def address(self, name: str, port: int) -> tuple[str, int]:
+        """Return the host and the port at which this program reaches a TCP port of a Service.
+
+        ``name`` is any name of cluster DNS, as seen from the namespace ``default``: ``web``, ``web.shop`` or
+        ``db-0.db``. The address is valid until the Service is deleted. Raises LookupError if the Service or its
+        port does not exist.
+        """
+        return await _require_cluster_running(self._machines).programs.resolve_address(name, port)
 
     @cached_property
     def faults(self) -> "Faults":
