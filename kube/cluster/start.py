@@ -88,6 +88,7 @@ class StartupTaskRunner:
     def report_progress(self) -> None:
         """Keeps a step that is only large from timing out."""
         self._waited = 0.0
+        self._seen.clear()
         timeout = self.timeout
         if timeout is not None and not timeout.expired():
             deadline = asyncio.get_running_loop().time() + STARTUP_TIMEOUT_SECONDS

@@ -73,6 +73,7 @@ REFUSED = {
     "MailboxSpec(key)": lambda _: actors.MailboxSpec(overflow=actors.Overflow.COALESCE, key=callback),
     "Prepare.__call__(steps)": lambda _: Prepare(None)("a", callback),
     "Store.watch(sink)": lambda cluster: cluster.store.watch(b"a", sink=callback),
+    "StoreClient.watch(sink)": lambda cluster: cluster.store.watch(b"a", sink=callback),
     "Watch(indexes)": lambda _: actors.Watch(Pod, indexes={"a": callback}),
     "Watch(keys)": lambda _: actors.Watch(Pod, callback),
     "simulate(progress)": lambda _: kube.simulate("scenario.yaml", progress=callback),

@@ -291,6 +291,7 @@ ROWS = {
 }
 
 SAME_AS = {
+    "StoreClient.watch(sink)": "Store.watch(sink)",
     "ClusterConfig(programs)": "ImageRule(run)",
     "Client.wait_for(name)": "Client.wait_for(predicate)",
     "BlockingClient.wait_for(name)": "Client.wait_for(predicate)",
