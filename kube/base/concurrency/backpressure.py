@@ -71,9 +71,10 @@ class Backpressure:
         """
         return self._pod_creations.admit(DEFAULT_COST_MICROSECONDS, owner)
 
-    def admit_pod_sync(self) -> Awaitable[None]:
+    def admit_pod_sync(self, group: Hashable) -> Awaitable[None]:
+        """Waits until a kubelet may sync a pod. Groups of pods are served round-robin."""
         QUEUE.set("pods")
-        return self._pod_syncs.admit(_POD_SYNC_COST_MICROSECONDS, None)
+        return self._pod_syncs.admit(_POD_SYNC_COST_MICROSECONDS, group)
 
 
 class Backlog:
