@@ -4,7 +4,6 @@ imported only when a fixture is first used.
 """
 
 import asyncio
-import sys
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import ExitStack
 from importlib.util import find_spec
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 from kube.base.extras import build_pip_install_command
+from kube.testing.redirect import redirect_clients
 
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
@@ -29,15 +29,6 @@ fixture's cluster.
 _WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
 _MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
 
-_EAGER_KUBECONFIG_MODULES: Final = (
-    "kubernetes.config",
-    "kubernetes.config.kube_config",
-    "kubernetes_asyncio.config",
-    "kubernetes_asyncio.config.kube_config",
-)
-"""Client library modules that read $KUBECONFIG only once, at import time, and so don't notice when a fixture
-changes it.
-"""
 _BLOCKED_LOOP_MESSAGE: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
     "Its connection was closed. Use the fixture kube_server, which has a thread of its own, or make the call with "
@@ -64,9 +55,7 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
         KubeServer(**_get_cluster_settings(request, kube_snapshot)) as server,
         pytest.MonkeyPatch.context() as patch,
     ):
-        patch.setenv("KUBECONFIG", server.kubeconfig)
-        for module in filter(None, map(sys.modules.get, _EAGER_KUBECONFIG_MODULES)):
-            patch.setattr(module, "KUBE_CONFIG_DEFAULT_LOCATION", server.kubeconfig, raising=False)
+        redirect_clients(patch, server.kubeconfig)
         _register_failure_report(request, server.report)
         yield server
 

@@ -1,0 +1,46 @@
+"""Under kube_server, clients that were imported earlier don't use the developer's kubeconfig."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+TESTS = """
+import asyncio, os, pytest
+import kubernetes.config, kubernetes.aio.config, kubernetes_asyncio.config
+
+MY_KUBECONFIG = OUTER = os.environ["KUBECONFIG"]
+
+def load():
+    kubernetes.config.load_kube_config()
+    asyncio.run(kubernetes.aio.config.load_kube_config())
+    asyncio.run(kubernetes_asyncio.config.load_kube_config())
+
+def hosts():
+    packages = (kubernetes, kubernetes.aio, kubernetes_asyncio)
+    return {each.client.Configuration.get_default_copy().host for each in packages}
+
+load()
+
+@pytest.mark.parametrize("prepare", [load, lambda: None])
+def test_during(kube_server, prepare):
+    prepare()
+    assert hosts() == {kube_server.url}
+    assert MY_KUBECONFIG == kube_server.kubeconfig != OUTER
+    assert "KUBERNETES_SERVICE_HOST" not in os.environ
+
+def test_afterwards():
+    assert MY_KUBECONFIG == kubernetes.aio.config.KUBE_CONFIG_DEFAULT_LOCATION == OUTER
+"""
+
+
+@pytest.mark.long
+def test_clients_that_have_read_the_outer_kubeconfig_use_the_cluster_of_the_test(kube_kubeconfig, tmp_path):
+    (tmp_path / "test_clients.py").write_text(TESTS)
+    outer = {
+        "KUBECONFIG": str(kube_kubeconfig),
+        "HOME": str(tmp_path),
+        "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+    }
+    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, env=os.environ | outer, check=True)
