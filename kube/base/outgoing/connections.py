@@ -1,5 +1,6 @@
 """Pools of HTTP connections, direct or through a proxy. This module is slow to import, because aiohttp takes 0.2 s."""
 
+import selectors
 import socket
 import ssl
 from base64 import b64encode
@@ -7,6 +8,7 @@ from collections.abc import Awaitable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Final, TypeVar, cast
 from urllib.parse import unquote, urlsplit
+from weakref import WeakSet
 
 import aiohttp
 from yarl import URL
@@ -18,6 +20,7 @@ T = TypeVar("T")
 FAILURES: Final = (aiohttp.ClientError, OSError)
 """The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of OSError."""
 _SOCKS_PORT: Final = 1080
+_SELECTOR: Final = getattr(selectors, "PollSelector", selectors.SelectSelector)
 _KEEPALIVE: Final = (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
 """TCP keepalive options that detect a dead peer after 45 seconds, as client-go does. TCP_KEEPALIVE is the
 macOS name for TCP_KEEPIDLE.
@@ -32,8 +35,50 @@ class SocksError(aiohttp.ClientError):
         self.error_code: int | None = getattr(error, "error_code", None)
 
 
+class _WriteFailedError(Exception):
+    """Carries an error past aiohttp, which would repeat a PUT or DELETE that may have taken effect."""
+
+
+async def _send_once(
+    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
+    try:
+        return await send(request)
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+        raise _WriteFailedError(error) from None
+
+
+class _CheckingConnector(aiohttp.TCPConnector):
+    """Skips the idle connections that the server has closed, even if the event loop has not noticed that yet."""
+
+    def __init__(self, *arguments: Any, **keywords: Any) -> None:
+        super().__init__(*arguments, **keywords)
+        self._used: WeakSet[Any] = WeakSet()
+
+    async def connect(
+        self, req: aiohttp.ClientRequest, *arguments: Any, **keywords: Any
+    ) -> aiohttp.connector.Connection:
+        while True:
+            connection = await super().connect(req, *arguments, **keywords)
+            # aiohttp repeats a GET, and a new connection may be readable because of TLS session tickets.
+            if req.method == "GET" or connection.protocol not in self._used or _is_idle(connection):
+                self._used.add(connection.protocol)
+                return connection
+            connection.close()
+
+
+def _is_idle(connection: aiohttp.connector.Connection) -> bool:
+    """Between requests, a server sends something only to end the connection."""
+    raw = connection.transport.get_extra_info("socket") if connection.transport else None
+    if raw is None or raw.fileno() < 0:
+        return False
+    with _SELECTOR() as selector:
+        selector.register(raw.fileno(), selectors.EVENT_READ)
+        return not selector.select(0)
+
+
 class ConnectionPool:
-    """An HTTP connection pool. It does not follow redirects, store cookies or read ``.netrc``.
+    """An HTTP connection pool. It does not repeat writes, follow redirects, store cookies or read ``.netrc``.
 
     ``pool`` holds extra arguments for aiohttp's connectors, and ``options`` are passed to aiohttp's sessions.
     """
@@ -61,7 +106,9 @@ class ConnectionPool:
         passed to aiohttp. Only requests of the same ``partition`` share connections.
         """
         session, route = self._prepare_request(url, proxy, headers, partition)
-        return await self._wrap_socks_errors(
+        if method in ("PUT", "DELETE"):
+            route["middlewares"] = (_send_once,)
+        return await self._translate_errors(
             session.request(method, url, allow_redirects=False, **route, **options)
         )
 
@@ -70,16 +117,18 @@ class ConnectionPool:
     ) -> aiohttp.ClientWebSocketResponse:
         """Opens a WebSocket. The arguments and errors are the same as for ``request``."""
         session, route = self._prepare_request(url, proxy, headers)
-        opened = await self._wrap_socks_errors(session.ws_connect(url, **route, **options))
+        opened = await self._translate_errors(session.ws_connect(url, **route, **options))
         return cast("aiohttp.ClientWebSocketResponse", opened)
 
     async def aclose(self) -> None:
         while self._sessions:
             await self._sessions.popitem()[1].close()
 
-    async def _wrap_socks_errors(self, request: Awaitable[T]) -> T:
+    async def _translate_errors(self, request: Awaitable[T]) -> T:
         try:
             return await request
+        except _WriteFailedError as failed:
+            raise failed.args[0] from failed.args[0].__cause__
         except self._socks_errors as error:
             raise SocksError(error) from error.__cause__ or error
 
@@ -105,7 +154,7 @@ class ConnectionPool:
             self._sessions[key] = aiohttp.ClientSession(
                 connector=self._create_socks_connector(socks_proxy)
                 if socks_proxy
-                else aiohttp.TCPConnector(**self._pool),
+                else _CheckingConnector(**self._pool),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 trust_env=False,
                 **self._options,
@@ -117,7 +166,8 @@ class ConnectionPool:
 
         self._socks_errors = socks.ProxyError, socks.ProxyConnectionError, socks.ProxyTimeoutError
         parts = urlsplit(socks_proxy)
-        connector: aiohttp.TCPConnector = socks.ProxyConnector(
+        cls = type("SocksConnector", (_CheckingConnector, socks.ProxyConnector), {})
+        connector: aiohttp.TCPConnector = cls(
             parts.hostname or "",
             parts.port or _SOCKS_PORT,
             username=unquote(parts.username or "") or None,
