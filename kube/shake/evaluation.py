@@ -45,6 +45,8 @@ class TrialEvaluator:
     masks: VolatileFieldMasks
     masks_of_changes: VolatileFieldMasks
     has_real_nodes: bool
+    max_attempts: int
+    """How often a trial may run until its fault happens."""
     noise: NoisyFieldDetector
     replay_command: Callable[[str], str]
     run_trial: Callable[[PlannedFault], Awaitable[RecordedRun]]
@@ -103,9 +105,7 @@ class TrialEvaluator:
             and not (first.accepts_stale_lists or first.failure)
         ):
             return "not run", NO_STALE_LISTS_SKIP_REASON
-        # the fault was never injected, possibly due to a race, so repeat the trial once
-        if first.fault_at is None:
-            first = await self.run_trial(fault)
+        first = await self._repeat_until_reached(fault, first)
         if first.fault_at is None:
             return _fault_not_triggered_verdict(fault, first)
         found = self._find_differences_after_fault(first)
@@ -119,9 +119,7 @@ class TrialEvaluator:
             return self._verdict_when_no_bug_found(first)
         if self._get_matching_finding(found) is not None:
             return self.record_finding(fault, first, found)
-        second = await self.run_trial(fault)
-        if second.fault_at is None:  # this run says nothing about the fault
-            second = await self.run_trial(fault)
+        second = await self._repeat_until_reached(fault, await self.run_trial(fault))
         is_reproduced = second.fault_at is not None and self._reproduced_differences(first, second)
         if self._has_other_pods_pending(first) and (
             not is_reproduced or self._has_other_pods_pending(second)
@@ -133,6 +131,14 @@ class TrialEvaluator:
         if repeated := self._reproduced_differences(first, second):
             return self.record_finding(fault, second, repeated)
         return "not confirmed", f"in a run without faults too: {found[0].what}"
+
+    async def _repeat_until_reached(self, fault: PlannedFault, run: RecordedRun) -> RecordedRun:
+        """A request may depend on a race, such as one with the garbage collector, that all baseline runs won."""
+        for attempt in range(1, self.max_attempts):
+            if run.fault_at is not None or (run.failure and attempt > 1):
+                break
+            run = await self.run_trial(fault)
+        return run
 
     def evaluate_once(self, fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns the verdict of a replayed trial, without the runs that would confirm it."""

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 from math import inf
+from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec.structs import replace
@@ -69,6 +70,10 @@ if TYPE_CHECKING:
         WorkerPool = Any
 
 _DISPATCH_SECONDS: Final = 0.05
+_TICK_SECONDS: Final = 0.25
+_MAX_ATTEMPTS: Final = 2
+_MAX_VIRTUAL_ATTEMPTS: Final = 20
+"""On virtual time, another attempt to reach a fault is cheap."""
 _ELECTIONS_NOTE: Final = "Status fields with leader, primary or master in their names were not compared, because elections among real pods are random."
 _NO_STALE_TRIAL_NOTE: Final = "There was no stale trial, because the operator never lists with resourceVersion=0, and other lists are never stale."
 
@@ -118,9 +123,10 @@ class FaultTrialRunner:
         self._evaluator = self._new_evaluator(())
         self._run_seconds = 0.0
         self._deadline = inf
-        """When the budget ends, in the event loop's time."""
+        """When the budget ends, by ``perf_counter``. All times here are real, even if the loop's time is virtual."""
+        self._overtime = settings.timeout
         self._cutoff: asyncio.Timeout | None = None
-        """Stops the runs that are still going some time after the budget has ended."""
+        """Stops the runs that are still going ``_overtime`` after the budget has ended."""
         self._baseline_findings: dict[PlannedFault, Finding] = {}
         self._announced: set[DifferenceKey] = set()
 
@@ -153,13 +159,13 @@ class FaultTrialRunner:
             await self._record_remaining_baseline_runs()
             return self._choose_faults()
 
-    async def run(self) -> None:
-        now = asyncio.get_running_loop().time
-        begin = now()
+    async def run(self, on_tick: Callable[[], None] = lambda: None) -> None:
+        """Calls ``on_tick`` several times in each second of the event loop."""
+        begin = perf_counter()
         self._deadline = begin + (self._settings.budget or inf)
         try:
             async with self._prepare():
-                await self._run_within_budget()
+                await self._run_within_budget(on_tick)
             if not self._baseline_runs:
                 return
             pace, quiet = slowest_operator_timing(self._baseline_runs), self._settings.quiet
@@ -182,15 +188,19 @@ class FaultTrialRunner:
             self._report_failure_due_to_rbac(error)
         finally:
             self.result.notes += self._noise.suggest_ignores()
-            self.result.seconds = round(now() - begin, 1)
+            self.result.seconds = round(perf_counter() - begin, 1)
 
-    async def _run_within_budget(self) -> None:
-        cutoff = asyncio.timeout_at(
-            self._deadline + self._settings.timeout if self._settings.budget else None
-        )
-        self._cutoff = cutoff
+    async def _run_within_budget(self, on_tick: Callable[[], None]) -> None:
+        async def expire_when_late() -> None:
+            while perf_counter() < self._deadline + self._overtime:
+                on_tick()
+                await asyncio.sleep(_TICK_SECONDS)
+            cutoff.reschedule(asyncio.get_running_loop().time())
+
+        cutoff = self._cutoff = asyncio.timeout(None)
         try:
-            async with cutoff:
+            async with cutoff, TaskOwner("budget") as tasks:
+                tasks.start(expire_when_late(), name="cutoff")
                 if self._is_serial or not await self._run_trials_during_baseline(self._deadline):
                     await self._record_remaining_baseline_runs()
                     await self._run_fault_trials(self._choose_faults(), self._deadline)
@@ -207,7 +217,7 @@ class FaultTrialRunner:
 
     def _count_missing_baseline_runs(self) -> int:
         """After the budget, no trial will be compared with them, and one run is enough to report the plan."""
-        is_late = asyncio.get_running_loop().time() >= self._deadline
+        is_late = perf_counter() >= self._deadline
         return (1 if is_late else self._settings.runs) - len(self._baseline_runs)
 
     def _judge_baseline_run(self, run: RecordedRun) -> None:
@@ -279,7 +289,6 @@ class FaultTrialRunner:
         ``patient`` is a long fault-free run that proceeds in parallel. If it contradicts the short baseline
         runs, raises ``_IncompleteBaselineError`` before recording any verdict.
         """
-        now = asyncio.get_running_loop().time
         waiting, unjudged = (
             deque(each for each in faults if each.action not in BASELINE_ACTIONS),
             deque[tuple[PlannedFault, RecordedRun | SpecChangeTestRuns, float]](),
@@ -304,18 +313,18 @@ class FaultTrialRunner:
             is_learned.set()
 
         async def run_trial(fault: PlannedFault) -> None:
-            begin = now()
+            begin = perf_counter()
             first = await (
                 self._run_spec_change_experiment(fault)
                 if fault.action == "change"
                 else self._run_trial(fault)
             )
-            unjudged.append((fault, first, now() - begin))
+            unjudged.append((fault, first, perf_counter() - begin))
 
         async def evaluate(
             fault: PlannedFault, first: RecordedRun | SpecChangeTestRuns, seconds: float
         ) -> None:
-            begin = now()
+            begin = perf_counter()
             verdict, why = await self._evaluator.evaluate(fault, first)
             # "not run" means that the trial has turned out to be impossible.
             if verdict == "not run":
@@ -326,22 +335,22 @@ class FaultTrialRunner:
                 self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
                 return
             record_trial_outcome(
-                self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1))
+                self.result, Outcome(str(fault), verdict, why, round(seconds + perf_counter() - begin, 1))
             )
             self._on_progress(self.result)
 
         async def dispatch() -> None:
             """Starts work while fewer than ``_jobs`` tasks are running. That number changes with the measurements."""
-            errors, next_start = list[BaseException](), now()
+            errors, next_start = list[BaseException](), perf_counter()
             async with TaskOwner("trials", on_error=lambda _, error: errors.append(error)) as tasks:
-                while not errors and (len(tasks) or unjudged or (waiting and now() < deadline)):
+                while not errors and (len(tasks) or unjudged or (waiting and perf_counter() < deadline)):
                     has_room = len(tasks) < self._jobs
                     if has_room and unjudged and is_learned.is_set():
                         tasks.start(evaluate(*unjudged.popleft()), name="evaluation")
-                    elif has_room and waiting and next_start <= now() < deadline:
+                    elif has_room and waiting and next_start <= perf_counter() < deadline:
                         tasks.start(run_trial(waiting.popleft()), name="trial")
                         if self._workers is not None and self._settings.jobs is None:
-                            next_start = now() + self._workers.capacity.start_interval
+                            next_start = perf_counter() + self._workers.capacity.start_interval
                     else:
                         await asyncio.sleep(_DISPATCH_SECONDS)
             if errors:
@@ -377,8 +386,7 @@ class FaultTrialRunner:
             await self._replay_trial(name, then)
 
     async def _replay_trial(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
-        now = asyncio.get_running_loop().time
-        begin = now()
+        begin = perf_counter()
         fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
             experiment = await self._run_spec_change_experiment(fault)
@@ -406,7 +414,7 @@ class FaultTrialRunner:
                 verdict = self._evaluator.evaluate_once(fault, await trial.probe_operator(run))
             record_trial_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
-            self.result.seconds = round(now() - begin, 1)
+            self.result.seconds = round(perf_counter() - begin, 1)
             await then(trial.cluster)
 
     async def _find_fault_by_name(self, name: str) -> PlannedFault:
@@ -438,6 +446,7 @@ class FaultTrialRunner:
                 [*self._settings.ignore, *HISTORY_PATTERNS], cluster_ip_ranges
             ),
             has_real_nodes=self._settings.has_real_nodes,
+            max_attempts=_MAX_VIRTUAL_ATTEMPTS if self._settings.virtual_time else _MAX_ATTEMPTS,
             noise=self._noise,
             replay_command=self._settings.replay,
             run_trial=self._run_trial,
@@ -537,12 +546,10 @@ class FaultTrialRunner:
 
     async def _record_baseline_run(self, *, is_patient: bool = False) -> None:
         """Runs the test once without faults and adds the run to the baseline."""
-        now = asyncio.get_running_loop().time
-        begin = now()
+        begin = perf_counter()
         error, run = await self._run_without_faults(is_patient=is_patient, number=next(self._numbers))
-        self._run_seconds = now() - begin
-        if self._cutoff and not self._cutoff.expired() and (when := self._cutoff.when()):
-            self._cutoff.reschedule(max(when, self._deadline + self._run_seconds))
+        self._run_seconds = perf_counter() - begin
+        self._overtime = max(self._overtime, self._run_seconds)
         if error is not None:
             raise error
         self._baseline_runs.append(run)

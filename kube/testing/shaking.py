@@ -1,13 +1,17 @@
 """The Python API of ``kube shake``, for use in tests."""
 
-from collections.abc import Sequence
-from typing import Any
+import sys
+from collections.abc import Callable, Sequence
+from time import perf_counter
+from typing import Any, Final
 
 from kube.shake.core.report import ShakeResult, exit_status, format_report
 from kube.shake.settings import Code, build_settings
 from kube.shake.shaker import FaultTrialRunner
 from kube.simulation import loop
 from kube.testing.blocking import LoopThread
+
+_PROGRESS_SECONDS: Final = 10
 
 
 def shake(
@@ -41,6 +45,8 @@ def shake(
     With ``virtual_time``, waiting takes no real time, but the async functions can do I/O only through their
     client. Other keyword arguments are passed to ``Cluster``, such as ``runtime`` and ``programs`` for real pods.
 
+    ``budget`` is always real time. Progress goes to standard error every ten seconds.
+
     Unless ``check`` is False, raises AssertionError with the report if there are findings, if any trial was
     inconclusive, if a kind of fault had no trial with a verdict, or if less than the share ``min_coverage`` of the
     plan had one. Raises ShakeSetupError if the test does not pass without faults.
@@ -66,13 +72,26 @@ def shake(
         cluster=cluster,
     )
     shaker = FaultTrialRunner(settings)
+    show_progress = _build_progress_printer(shaker)
     if virtual_time:
-        loop.run(shaker.run())
+        loop.run(shaker.run(show_progress))
     else:
         with (
             thread := LoopThread()
         ).run_in_background():  # the caller's thread may already have a running event loop
-            thread.call(shaker.run)
+            thread.call(lambda: shaker.run(show_progress))
     if check and exit_status(shaker.result):
         raise AssertionError(format_report(shaker.result))
     return shaker.result
+
+
+def _build_progress_printer(shaker: FaultTrialRunner) -> Callable[[], None]:
+    began = shown = perf_counter()
+
+    def show_if_due() -> None:
+        nonlocal shown
+        if perf_counter() - shown >= _PROGRESS_SECONDS:
+            shown = perf_counter()
+            sys.stderr.write(f"After {shown - began:.0f} s, {shaker.describe_progress()}.\n")
+
+    return show_if_due

@@ -7,6 +7,7 @@ runs a cluster. Python's subprocess module avoids copying the process by using v
 import asyncio
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import IO, Any, cast
 
@@ -57,7 +58,10 @@ class Process:
             file = os.pidfd_open(running.pid)
             self._loop.add_reader(file, self._reap_exited_child, file)
         else:
-            waiting = self._loop.run_in_executor(None, running.wait)
+            # A few long-lived children would occupy all threads of the loop's default executor.
+            thread = ThreadPoolExecutor(1, "kube child")
+            waiting = self._loop.run_in_executor(thread, running.wait)
+            thread.shutdown(wait=False)
             waiting.add_done_callback(lambda _: self._reap_exited_child(None))
 
     def _reap_exited_child(self, file: int | None) -> None:

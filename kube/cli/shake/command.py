@@ -175,7 +175,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     \b
       kube shake -- ./bin/manager    # in a kubebuilder project
       kube shake --setup chart --program 'example.com/operator=./operator' --samples site.yaml
-      kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
+      kube shake --setup config/crd --test ./create-and-scale.sh -- python websites.py
 
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
     reached or not confirmed, if a kind of fault had no verdict, or if fewer trials than --min-coverage had one.
