@@ -1,7 +1,7 @@
 # The CRD and the webhook configurations: kube crd cronjobs.py | kubectl apply -f -
 apiVersion: v1
 kind: Namespace
-metadata: {name: cronjobs}
+metadata: {name: cronjobs, labels: {pod-security.kubernetes.io/enforce: restricted}}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -41,18 +41,32 @@ metadata: {name: cronjobs, namespace: cronjobs}
 spec:
   selector: {app: cronjobs}
   ports: [{port: 443, targetPort: webhooks}]
-  # The operator is ready once it has listed its objects, which may need its conversion.
-  publishNotReadyAddresses: true
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: cronjobs, namespace: cronjobs}
+spec:
+  selector: {matchLabels: {app: cronjobs}}
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: cronjobs, namespace: cronjobs}
 spec:
+  replicas: 2
   selector: {matchLabels: {app: cronjobs}}
   template:
     metadata: {labels: {app: cronjobs}}
     spec:
       serviceAccountName: cronjobs
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+      terminationGracePeriodSeconds: 15
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector: {matchLabels: {app: cronjobs}}
       containers:
       - name: operator
         image: example.com/cronjobs  # your image, whose entry point is: python cronjobs.py
@@ -62,7 +76,12 @@ spec:
         - {name: CERT_DIR, value: /tls}
         ports: [{name: http, containerPort: 8080}, {name: webhooks, containerPort: 9443}]
         startupProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 1, failureThreshold: 120}
-        livenessProbe: {httpGet: {path: /healthz, port: http}}
-        readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
-        volumeMounts: [{name: tls, mountPath: /tls}]
+        livenessProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 20}
+        readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
+        securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        # The caches hold all watched objects, so a large cluster needs more memory.
+        resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {cpu: 500m, memory: 128Mi}}
+        # Webhook calls keep coming until every node has removed this pod from its Services.
+        lifecycle: {preStop: {sleep: {seconds: 5}}}
+        volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
       volumes: [{name: tls, secret: {secretName: cronjobs}}]

@@ -167,7 +167,7 @@ class RequestLog:
             if key[:2] in chosen:
                 places[key[2:]] = space if places.get(key[2:], space) == space else _MULTIPLE_NAMESPACES
         others = dict.fromkeys(key[2:] for key in rules if key[:2] in chosen)
-        return "---\n".join(
+        return _explain_namespace_limits(places) + "---\n".join(
             writer.write(
                 _build_role(
                     name,
@@ -178,6 +178,17 @@ class RequestLog:
             )
             for space in sorted({*places.values(), *(where for where, _ in others)})
         )
+
+
+def _explain_namespace_limits(places: dict[tuple[str, ...], str]) -> str:
+    """Returns a YAML comment if a program that watches the whole cluster gets Roles for more than its Lease."""
+    limited = sorted({space for (_, resource, _), space in places.items() if space and resource != "leases"})
+    if not limited or all(space for (_, _, verb), space in places.items() if verb == "list"):
+        return ""
+    return (
+        f"# The program reads the whole cluster, but the Roles below apply only in: {', '.join(limited)}.\n"
+        "# If it works in any namespace, test it in two. Those rules then move to the ClusterRole.\n"
+    )
 
 
 def _build_role(

@@ -21,9 +21,10 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.callbacks import require_non_async_function
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.errors import ListenError
+from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.client.kinds import Kind, T, get_user_class
+from kube.client.kinds import Kind, T, get_api_version_and_kind, get_user_class
 from kube.client.typed import Selector, build_request_options
 from kube.sdk.client import Client
 from kube.sdk.controller_group import ControllerGroup
@@ -34,6 +35,7 @@ from kube.sdk.webhooks.embedded import serve_in_process
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Conversion, Webhook, list_functions
 
+_DISCOVERY_SECONDS: Final = 2.0
 _WEBHOOK_ADDRESS: Final = ("", 9443)
 _CERT_DIR: Final = "k8s-webhook-server/serving-certs"
 """controller-runtime's directory below that for temporary files, so that kubebuilder's manifests fit."""
@@ -143,6 +145,9 @@ class Controller(Generic[T]):
             reconciler.enqueue(namespace, name)
         return bool(active)
 
+    def _list_kinds(self) -> list[Kind[Any]]:
+        return [self._kind, *self._owns, *self._references, *self._watches]
+
     async def _resolve(self, client: Client) -> ControllerPlan:
         async def resolve(functions: Mapping[Kind[Any], Callable[..., Any]]) -> list[Related]:
             return [
@@ -196,6 +201,13 @@ class Operator:
             )
         self._controllers = tuple(controllers)
         self._hooks = list_functions(webhooks)
+        self._versions = {
+            cls: hook.classes
+            for _, hook in self._hooks
+            if isinstance(hook, Conversion)
+            for cls in hook.classes
+        }
+        """All versions of the kind of each class that is converted."""
         self._name = name
 
     def running(
@@ -208,13 +220,14 @@ class Operator:
         cert_dir: str | os.PathLike[str] | None = None,
     ) -> AbstractAsyncContextManager[str]:
         """Runs the operator for the duration of an ``async with`` block. Raises LookupError if the server does
-        not serve one of the kinds.
+        not serve one of the kinds. If it lacks only a version that a webhook converts, as during an upgrade, an
+        operator with TLS serves its webhooks and waits for that version.
 
         If ``lease`` names a Lease in the client's namespace, the controllers run only while this process holds
         that Lease.
 
         With ``listen``, a host and a port, the operator serves ``/healthz``, ``/readyz`` and ``/metrics`` over
-        HTTP, and the block gets that URL. An empty host means all IPv4 addresses, and port 0 a free port.
+        HTTP, and the block gets that URL. An empty host means all addresses, and port 0 a free port.
 
         An embedded cluster calls the webhooks in process. For any other client, or with ``webhook_listen`` or
         ``cert_dir``, they are served over TLS: by default on port 9443, with ``tls.crt`` and ``tls.key`` from
@@ -286,11 +299,12 @@ class Operator:
             raise ValueError("webhook_listen and cert_dir need an Operator with webhooks")
         parts = AsyncExitStack()
         try:
-            plans = [await each._resolve(client) for each in self._controllers]  # noqa: SLF001  # this module's class
             # The webhooks start first and stop last, because the controllers' requests pass through them.
             if self._hooks:
                 await parts.enter_async_context(await self._serve_webhooks(client, webhook_listen, cert_dir))
-            group = ControllerGroup(plans, client)
+                await self._wait_for_new_versions(client, listen)
+            plans = [await each._resolve(client) for each in self._controllers]  # noqa: SLF001  # this module's class
+            group = ControllerGroup(plans, client, has_webhooks=bool(self._hooks))
             await group.start(parts, lease, listen)
             yield group
         finally:
@@ -299,25 +313,63 @@ class Operator:
     async def _serve_webhooks(
         self, client: Client, address: tuple[str, int] | None, cert_dir: str | os.PathLike[str] | None
     ) -> AbstractAsyncContextManager[None]:
-        found = []
-        for kind, hook in self._hooks:
-            found.append(Route(kind, (await client.discover(kind)).gvr, hook))
-            for version in hook.classes if isinstance(hook, Conversion) else ():
-                await client.discover(version)
+        found = [Route(kind, await self._find_gvr(client, kind), hook) for kind, hook in self._hooks]
         routes = assign_paths(found)
         embedded = client._webhooks  # noqa: SLF001  # internal API
         if embedded is not None and address is None and cert_dir is None:
+            for version in self._versions:
+                await client.discover(version)
             return serve_in_process(self._get_name(found), routes, client, embedded)
         from kube.sdk.webhooks.tls_server import serve_over_tls  # noqa: PLC0415  # lazy import: aiohttp is slow to import
 
         return serve_over_tls(Reviewer(routes, client), address or _WEBHOOK_ADDRESS, _find_cert_dir(cert_dir))
 
+    async def _find_gvr(self, client: Client, kind: Kind[Any]) -> tuple[str, str, str]:
+        """Also finds a converted version that the CRD does not have yet."""
+        if cls := get_user_class(kind):
+            group, _, version = get_api_version_and_kind(cls)[0].rpartition("/")
+            for other in self._versions.get(cls, ()):
+                with suppress(LookupError):
+                    return group, version, (await client.discover(other)).plural
+        return (await client.discover(kind)).gvr
+
+    async def _wait_for_new_versions(self, client: Client, listen: tuple[str, int] | None) -> None:
+        """Answers the probes meanwhile, because a CRD can get a version only when all replicas can convert it."""
+        used = [get_user_class(kind) for each in self._controllers for kind in each._list_kinds()]  # noqa: SLF001  # this module's class
+        for cls in self._versions:
+            if await _is_served(client, cls):
+                continue
+            api_version, kind = get_api_version_and_kind(cls)
+            effect = "the controllers wait" if cls in used else "clients can't use it"
+            get_logger(USER).warning(
+                f"the CRD of {kind} lacks {api_version}, so {effect}: apply the output of kube crd after the rollout"
+            )
+            if cls in used:
+                async with AsyncExitStack() as parts:
+                    await ControllerGroup((), client, has_webhooks=True).start(parts, "", listen)
+                    while not await _is_served(client, cls):
+                        await client.clock.sleep(_DISCOVERY_SECONDS)
+
     def _get_name(self, routes: Sequence[Route]) -> str:
         return self._name or routes[0].gvr[2]
 
 
+async def _is_served(client: Client, cls: type[Any]) -> bool:
+    try:
+        await client.discover(cls)
+    except (ApiError, LookupError):
+        return False
+    return True
+
+
 def _find_cert_dir(given: str | os.PathLike[str] | None) -> Path:
-    return Path(given).expanduser() if given else Path(tempfile.gettempdir(), _CERT_DIR)
+    if given:
+        return Path(given).expanduser()
+    # tempfile accepts only a writable directory, and a pod with a read-only root has none.
+    usual = Path(os.environ.get("TMPDIR") or "/tmp", _CERT_DIR)  # noqa: S108  # Go's os.TempDir
+    with suppress(FileNotFoundError):
+        return usual if usual.is_dir() else Path(tempfile.gettempdir(), _CERT_DIR)
+    return usual
 
 
 def _is_list_of(given: object, cls: type) -> bool:

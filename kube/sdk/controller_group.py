@@ -38,12 +38,13 @@ _WORK_QUEUE_SERIES: Final = re.compile(rb'^(workqueue_\w+\{name=("(?:[^"\\]|\\.)
 
 
 class ControllerGroup:
-    def __init__(self, plans: Sequence[ControllerPlan], client: Client) -> None:
+    def __init__(self, plans: Sequence[ControllerPlan], client: Client, *, has_webhooks: bool) -> None:
         names = [each.name for each in plans]
         for name in names:
             if names.count(name) > 1:
                 raise ValueError(f"two controllers are named {name}: give each Controller a name")
         self._plans = plans
+        self._has_webhooks = has_webhooks
         self._client = client
         self._log = get_logger(USER).bind(controller=",".join(names))
         self._reported = ErrorLoggingTransport(client.transport, self._log)
@@ -69,6 +70,7 @@ class ControllerGroup:
         parts.push_async_callback(self._flush_events)
         parts.push_async_callback(self.system.stop)
         parts.push_async_callback(self._calls.aclose)
+        parts.callback(self._mark_calls_cancelled)
         if listen is not None:
             add_process_metrics(self.system.metrics)
             checks = {"/healthz": self._check_liveness, "/readyz": self._check_readiness}
@@ -136,7 +138,12 @@ class ControllerGroup:
         plan.active[reconciler] = None
         return reconciler
 
+    def _mark_calls_cancelled(self) -> None:
+        for each in self._reconcilers:
+            each.mark_calls_cancelled()
+
     async def _stop_reconcilers(self) -> None:
+        self._mark_calls_cancelled()
         self._manager = None
         for each in self._reconcilers:
             del each.plan.active[each]
@@ -158,7 +165,8 @@ class ControllerGroup:
     def _check_readiness(self) -> str:
         if not self._has_started:
             return "the controller is starting, or can't read its Lease"
-        if self._manager is not None and self._plans:
+        # A Service leads only to ready pods, and the caches may need this operator's own conversion.
+        if self._manager is not None and not self._has_webhooks:
             if not self._manager.has_synced:
                 return "the controller has not listed all of its kinds yet"
             if (error := self._manager.informers.error) is not None:

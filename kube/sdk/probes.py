@@ -1,7 +1,8 @@
 """The HTTP server for a controller's probes and metrics. Like controller-runtime's, it has no authentication."""
 
+import socket
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from kube.apiserver.endpoints.paths import METRICS_TYPE
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
@@ -25,6 +26,9 @@ async def serve_probes(
     server = Server(handle, host=address[0] or "0.0.0.0", port=address[1], tls=None)
     await server.start()
     try:
+        if not address[0]:
+            with suppress(OSError):  # the host may have no IPv6
+                server.serve(socket.create_server(("::", server.port), family=socket.AF_INET6))
         yield server.url
     finally:
         await server.stop()

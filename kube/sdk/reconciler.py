@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
 from math import inf
@@ -18,13 +18,17 @@ from kube.apimachinery.labels import parse_label_selector
 from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
+from kube.client.classes.unchecked import UncheckedDecoder
 from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
 from kube.sdk.cached_reads import Cache, CacheTransport
+from kube.sdk.call import Call
 from kube.sdk.client import Client
+from kube.sdk.hot_loops import HotLoopDetector
 from kube.sdk.reconcile_metrics import ReconcileMetrics
 from kube.sdk.status.history import CallHistory
 from kube.sdk.status.writer import StatusWriter
@@ -65,16 +69,6 @@ class ControllerPlan:
     """The controller's running reconcilers, for ``Controller.enqueue``."""
 
 
-@dataclass
-class _Call:
-    history: CallHistory
-    task: asyncio.Task[Result] = field(init=False)
-    obj: Any = None
-    has_timed_out: bool = False
-    changes: set[str] = field(default_factory=set)
-    """The resourceVersions of the changes during the call. "" stands for any other reason to reconcile again."""
-
-
 class FunctionReconciler:
     """Runs the user's reconcile functions. Each call gets an object read directly from the server rather than
     from the informer cache. The object is therefore never stale, and the function may modify it.
@@ -95,8 +89,9 @@ class FunctionReconciler:
         self._selector = parse_label_selector(plan.label_selector)
         self._metrics = ReconcileMetrics(environment.metrics, plan.name, plan.workers, environment.monotonic)
         self._triggers = Triggers(plan.name, plan.resource, plan.cls, plan.references, plan.filter)
-        self._calls: dict[str, _Call] = {}
+        self._calls: dict[str, Call] = {}
         self._ignored_versions: dict[str, set[str]] = {}
+        self._loops = HotLoopDetector(plan.name)
         self._has_started = False
         caches = self._create_caches(cast("InformerFactory", environment.listers))
         self._transport = CacheTransport(client.transport, caches, reads_caches=False)
@@ -117,13 +112,16 @@ class FunctionReconciler:
             for namespace in plan.namespaces if resource.namespaced and plan.namespaces else ("",):
                 yield Watch(resource.gvr, keys, namespace=namespace, label_selector=label_selector)
 
+        def watch_related(resource: Resource, keys: Keys[Any]) -> Iterator[Watch[Any]]:
+            return watch(resource, lambda old, new: self._loops.record_change(keys(old, new), old, new))
+
         found = list(watch(plan.resource, self._record_change, plan.label_selector))
         for resource in plan.owns:
-            found += watch(resource, self._triggers.find_owners)
+            found += watch_related(resource, self._triggers.find_owners)
         for number, each in enumerate(plan.references):
-            found += watch(each.resource, partial(self._triggers.find_referrers, number))
+            found += watch_related(each.resource, partial(self._triggers.find_referrers, number))
         for each in plan.watches:
-            found += watch(each.resource, partial(self._find_concerned, each))
+            found += watch_related(each.resource, partial(self._find_concerned, each))
         return found
 
     def _record_change(self, old: Any, new: Any) -> Sequence[str]:
@@ -131,6 +129,7 @@ class FunctionReconciler:
         version = "" if new is None else new.metadata.resource_version
         if not self._triggers.record_change(key, old, new) or version in self._ignored_versions.get(key, ()):
             return ()
+        self._loops.record_change((key,), old, new)
         if key in self._calls:
             self._calls[key].changes.add(version)
             return ()
@@ -151,6 +150,11 @@ class FunctionReconciler:
             raise ValueError(f"a {plan.resource.kind} has no namespace: pass only its name")
         self._loop.call_soon_threadsafe(self._enqueue_after, f"{namespace}/{name}".lstrip("/"), 0)
 
+    def mark_calls_cancelled(self) -> None:
+        """The owner of the tasks calls this before it cancels them."""
+        for call in self._calls.values():
+            call.handle("cancel")
+
     async def reconcile(self, key: str) -> Result:
         self._has_started = True
         if self._tasks.closed:
@@ -165,22 +169,23 @@ class FunctionReconciler:
             return Result(deferred=True)
         return self._finish_call(key, call)
 
-    def _start_call(self, key: str) -> _Call:
+    def _start_call(self, key: str) -> Call:
         self._ignored_versions.pop(key, None)
-        call = self._calls[key] = _Call(CallHistory(self._transport))
+        self._loops.start_call(key)
+        call = self._calls[key] = Call(CallHistory(self._transport))
         measured = self._metrics.measure(partial(self._reconcile_object, key, call))
         call.task = self._tasks.start(measured, name=f"{self.name} {key}")
         return call
 
-    async def _wait_for_call(self, key: str, call: _Call) -> None:
+    async def _wait_for_call(self, key: str, call: Call) -> None:
         timeout = self.plan.timeout
         if await wait_for_task(call.task, timeout or _STUCK_SECONDS):
             return
         if timeout:
-            call.has_timed_out = True
+            call.handle("cancel")
             await stop_host_tasks([call.task])
             if call.task.done():
-                self._requeue_for_changes(key, call, is_retried=True)
+                self._end_call(key, call, is_retried=True)
                 raise TimeoutError(f"the function did not return within its timeout of {timeout:g}s")
         _LOG.warning(
             "a call has not returned, so other objects are reconciled beside it; timeout= cancels such calls",
@@ -188,9 +193,10 @@ class FunctionReconciler:
             key=key,
             seconds=timeout or _STUCK_SECONDS,
         )
+        call.handle("detach")
         call.task.add_done_callback(lambda _: self._enqueue_after(key, 0))
 
-    def _finish_call(self, key: str, call: _Call) -> Result:
+    def _finish_call(self, key: str, call: Call) -> Result:
         is_retried = True
         try:
             if call.task.cancelled():
@@ -199,37 +205,37 @@ class FunctionReconciler:
             is_retried = result.requeue_after is not None and bool(call.obj.metadata.deletion_timestamp)
             return result
         finally:
-            self._requeue_for_changes(key, call, is_retried=is_retried)
+            self._end_call(key, call, is_retried=is_retried)
 
-    def _requeue_for_changes(self, key: str, call: _Call, *, is_retried: bool) -> None:
-        """Ends a call. If it failed or is an unfinished finalizer, its own status writes don't shorten its delay."""
+    def _end_call(self, key: str, call: Call, *, is_retried: bool) -> None:
+        """If the call failed or is an unfinished finalizer, its own status writes don't shorten its delay."""
+        call.handle("end")
         del self._calls[key]
-        if is_retried and call.obj is not None:
-            writes = call.history.list_writes_after(call.obj)
-            own = {
-                each.result.metadata.resource_version
-                for each in writes
-                if each.request.subresource == "status"
-            }
-            self._ignored_versions[key] = own
-            call.changes -= own
+        if call.obj is None:
+            self._loops.forget(key)
+        else:
+            self._loops.end_call(key, call.history.writes)
+            if is_retried:
+                self._ignored_versions[key] = call.find_own_status_versions()
+                call.changes -= self._ignored_versions[key]
         if call.changes:
             self._enqueue_after(key, 0)
 
-    async def _reconcile_object(self, key: str, call: _Call) -> Result:
+    async def _reconcile_object(self, key: str, call: Call) -> Result:
         plan = self.plan
         client = self._client._copy_for_call(call.history, self._cached_transport)  # noqa: SLF001  # internal API
         namespace, _, name = key.rpartition("/")
         try:
             obj: Any = await client.get(plan.cls or plan.resource, name, namespace=namespace, missing_ok=True)
-        except ClassMismatchError as error:  # no retry, because only a change of the object can help
-            report_mismatch(error)
-            return Result()
+        except ClassMismatchError as error:
+            obj = await self._read_unfit_object(client, namespace, name)
+            if obj is None:  # no retry, because only a change of the object can help
+                report_mismatch(error)
         # An owned object can name an owner that the selector excludes.
         if obj is None or not self._selector.matches(obj.metadata.labels):
             return Result()
-        writer = StatusWriter(client, call.history, plan.resource, obj)
         if plan.finalizers.keys() - obj.metadata.finalizers:
+            writer = StatusWriter(client, call.history, plan.resource, obj)
             obj = await writer.change_finalizers(add=list(plan.finalizers))
         call.obj = obj
         if obj.metadata.deletion_timestamp is None:
@@ -238,12 +244,25 @@ class FunctionReconciler:
         for finalizer, clean_up in plan.finalizers.items():
             if finalizer in obj.metadata.finalizers:
                 result = await _call_function(clean_up, obj, client)
-                # A function that has swallowed its cancellation may not have finished.
-                if result.requeue_after is None and not (call.has_timed_out or self._tasks.closed):
+                if result.requeue_after is None and call.state != "cancelled":
+                    writer = StatusWriter(client, call.history, plan.resource, obj)
                     with suppress(NotFoundError):
                         await writer.change_finalizers(remove=finalizer)
                 return result
         return Result()
+
+    async def _read_unfit_object(self, client: Client, namespace: str, name: str) -> Any:
+        """Returns an object that does not fit the class if it is being deleted, so that it can't block its
+        namespace. The rest of this call can then read and write it.
+        """
+        plan = self.plan
+        if not plan.finalizers or plan.cls is None:
+            return None
+        stored: Any = await client.get(plan.resource, name, namespace=namespace, missing_ok=True)
+        if stored is None or stored.metadata.deletion_timestamp is None:
+            return None
+        codec.FALLBACK_DECODERS.set({stored.metadata.uid: UncheckedDecoder().decode})
+        return codec.decode(plan.cls, stored)
 
 
 async def _call_function(function: Reconcile[Any], obj: Any, client: Client) -> Result:

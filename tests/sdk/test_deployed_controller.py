@@ -240,3 +240,14 @@ async def test_a_controller_that_has_lost_its_lease_writes_nothing(cluster, clie
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(clients[0].create(manifest("v1", "ConfigMap", "late")), 60)
     assert await client.get("configmap/late", missing_ok=True) is None
+
+
+@on_virtual_time
+async def test_a_printed_role_says_if_it_writes_in_fewer_namespaces_than_it_reads(cluster, client, caplog):
+    cluster.requests.clear()
+    await client.create(secret("a"))
+    assert "#" not in cluster.requests.role()
+    await client.list("secrets")
+    assert "apply only in: default." in cluster.requests.role()
+    await client.create(secret("a", "kube-public"))
+    assert "#" not in cluster.requests.role()

@@ -3,10 +3,8 @@
 import pytest
 from msgspec import inspect
 
-from kube import ApiError, CustomResource, InvalidError, Model
-from kube.client.classes.incomplete import decode_incomplete, to_tree_without_defaults
+from kube import ApiError
 from kube.client.classes.merge import merge_changes
-from tests.sdk.sites import Route
 
 
 def merge(stored, new):
@@ -41,37 +39,3 @@ def test_the_items_of_a_list_keep_the_fields_that_the_class_lacks(stored, new, m
 def test_a_list_is_refused_if_it_is_unclear_whose_fields_they_are(stored, new):
     with pytest.raises(ApiError, match=r"^routes: .*unclear which"):
         merge(stored, new)
-
-
-class GatewaySpec(Model):
-    size: int
-    note: str | None
-    routes: tuple[Route, ...]
-    by_host: dict[str, Route]
-
-
-class Gateway(CustomResource, group="example.com"):
-    spec: GatewaySpec
-
-
-def decode(**spec):
-    return decode_incomplete(
-        Gateway, {"apiVersion": "example.com/v1", "kind": "Gateway", "metadata": {}, "spec": spec}
-    )
-
-
-def test_an_incomplete_object_gets_zeros_for_its_required_fields_and_no_defaults():
-    obj, is_complete = decode(routes=[{"port": 1}], byHost={"a": {}})
-    assert not is_complete
-    assert to_tree_without_defaults(obj)["spec"] == {
-        "size": 0,
-        "note": None,
-        "routes": [{"path": "", "port": 1}],
-        "byHost": {"a": {"path": ""}},
-    }
-
-
-@pytest.mark.parametrize("spec", [{"size": "large"}, {"routes": {}}, {"byHost": []}])
-def test_a_wrong_type_is_not_taken_for_a_missing_field(spec):
-    with pytest.raises(InvalidError):
-        decode(**spec)

@@ -11,6 +11,7 @@ from kube import (
     ApiError,
     Cluster,
     ConfigurationError,
+    Controller,
     CustomResource,
     ForbiddenError,
     InvalidError,
@@ -19,11 +20,12 @@ from kube import (
 )
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.sdk.webhooks.configuration import Route
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.testing import serving_certificate
 from tests.sdk.sites import OPEN_CRD, Site, SiteSpec, site, stored
 from tests.sdk.test_controller import on_virtual_time
-from tests.sdk.test_deployed_controller import BARE
+from tests.sdk.test_deployed_controller import BARE, do_nothing
 from tests.store.servers import free_port
 
 
@@ -185,7 +187,9 @@ async def test_a_namespace_selector_limits_a_webhook():
     [("/other", b"{}", 404), ("/a", b"{}", 400), ("/a", b"[]", 400), ("/a", b"{", 400)],
 )
 async def test_a_request_that_is_not_a_review_of_a_known_webhook_is_refused(path, body, status):
-    assert (await Reviewer({"/a": object()}, None)(path, body))[0] == status
+    assert (await Reviewer({"/a": Route(ConfigMap, ("", "v1", "configmaps"), None)}, None)(path, body))[
+        0
+    ] == status
 
 
 async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_path, caplog):
@@ -210,3 +214,33 @@ async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_
             await check(first)
             await check(write_certificate(tmp_path))
     assert "keep their previous certificate" in caplog.text
+
+
+async def test_an_operator_with_webhooks_is_ready_before_it_can_list():
+    operator = Operator([Controller(SiteV2, do_nothing)], webhooks=[Webhook(Site, convert=[to_v2, from_v2])])
+    async with Cluster(**BARE, manifests=[Site, SiteV2]) as cluster:
+        cluster.faults.fail(resource="sites")
+        async with (
+            operator.running(cluster.client, listen=("127.0.0.1", 0)) as url,
+            aiohttp.request("GET", f"{url}/readyz") as response,
+        ):
+            assert response.status == 200
+
+
+async def test_the_default_certificate_is_found_without_a_writable_directory(tmp_path, monkeypatch):
+    folder = tmp_path / "k8s-webhook-server/serving-certs"
+    folder.mkdir(parents=True)
+    authority = write_certificate(folder)
+    port = free_port()
+    operator = Operator(webhooks=[Webhook(ConfigMap, validate=refuse)])
+    async with Cluster(**BARE) as cluster:
+        monkeypatch.setenv("TMPDIR", str(tmp_path))
+        monkeypatch.setattr("tempfile.gettempdir", (tmp_path / "missing").stat)
+        async with (
+            operator.running(cluster.client, webhook_listen=("127.0.0.1", port)),
+            aiohttp.ClientSession() as http,
+            http.post(
+                f"https://127.0.0.1:{port}/", ssl=ssl.create_default_context(cadata=authority)
+            ) as response,
+        ):
+            assert response.status == 404

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from functools import cache
 from typing import Any, Final, TypeVar, get_args
 
@@ -20,6 +21,11 @@ T = TypeVar("T")
 RECORD_TYPES: Final = (inspect.StructType, inspect.DataclassType, inspect.TypedDictType)
 """The types that are JSON objects with named fields."""
 _ERROR_WITH_PATH: Final = re.compile(r"(.*) - at `\$\.?(.*)`", re.DOTALL)
+
+FALLBACK_DECODERS: Final[ContextVar[Mapping[str, Callable[[type, Any], Any]]]] = ContextVar(
+    "kube_fallback_decoders"
+)
+"""How the current task decodes certain objects, by their uid, if they don't fit their class."""
 
 
 def cache_by_class(function: Callable[[Any], T]) -> Callable[[Any], T]:
@@ -130,10 +136,17 @@ def _decode_leniently(decoder: msgspec.json.Decoder[Any], data: bytes) -> Any:
     except msgspec.ValidationError:
         info, tree = inspect_class(decoder.type), parse_json(data)
     assert isinstance(tree, dict)
-    # The server stores a new object without a status, whatever the class says.
-    if any(each.encode_name == "status" and each.required for each in info.fields):
-        tree.setdefault("status", {})
-    return decoder.decode(serializer.encode(_normalize(tree, info)))
+    if (fallbacks := FALLBACK_DECODERS.get(None)) and (
+        uid := tree.get("metadata", {}).get("uid")
+    ) in fallbacks:
+        return fallbacks[uid](decoder.type, tree)
+    return decoder.decode(serializer.encode(_normalize(with_required_status(info, tree), info)))
+
+
+def with_required_status(info: inspect.StructType, tree: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The server stores a new object without a status, whatever the class says."""
+    is_required = any(each.encode_name == "status" and each.required for each in info.fields)
+    return {"status": {}, **tree} if is_required else tree
 
 
 def _normalize(value: Any, info: inspect.Type) -> Any:

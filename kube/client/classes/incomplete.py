@@ -5,43 +5,19 @@ webhook. It keeps each field that comes back, so the result must not have the cl
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any
 
-import msgspec
-from msgspec import inspect
+from msgspec import UNSET, inspect
 
-from kube.apimachinery.errors import InvalidError
 from kube.client.classes import codec
 from kube.client.classes.model import Model
-
-_ZERO_VALUES: Final[Mapping[type, type]] = {
-    inspect.BoolType: bool,
-    inspect.BytesType: bytes,
-    inspect.CustomType: str,
-    inspect.DictType: dict,
-    inspect.FloatType: float,
-    inspect.FrozenSetType: frozenset,
-    inspect.IntType: int,
-    inspect.ListType: list,
-    inspect.SetType: set,
-    inspect.StrType: str,
-    inspect.VarTupleType: tuple,
-}
+from kube.client.classes.unchecked import SCALAR_EXAMPLES, build_collection
 
 
-def decode_incomplete(cls: type, tree: Mapping[str, Any]) -> tuple[Any, bool]:
-    """Returns the instance, and whether the object was complete. As in Go, a missing required field gets its
-    type's zero value. Raises InvalidError if a field that is present does not fit.
-    """
-    try:
-        obj: Any = codec.decode_tree(cls, tree)
-    except InvalidError as error:
-        try:
-            return _build_value(codec.inspect_class(cls), tree), False
-        except msgspec.ValidationError:
-            raise error from None
+def has_all_defaults(obj: Any, tree: Mapping[str, Any]) -> bool:
+    """Returns whether ``tree`` has the fields that the server fills in for a whole object."""
     defaults = _find_defaults(obj, {"status": None, **tree})  # a new object has no status
-    return obj, all(key in parent for parent, key in defaults)
+    return all(key in parent for parent, key in defaults)
 
 
 def to_tree_without_defaults(obj: Any) -> dict[str, Any]:
@@ -67,29 +43,45 @@ def _find_defaults(value: Any, tree: Any) -> Iterator[tuple[dict[str, Any], str]
                 yield tree, field.encode_name
 
 
-def _build_value(info: inspect.Type, tree: Any) -> Any:
-    """Builds a value that is missing, or that the decoder has rejected."""
-    if tree is None and codec.is_nullable(info):
+def build_placeholder(info: inspect.Type, *, is_zero: bool = True) -> Any:
+    """Returns the type's zero value, as in Go, or else a value that differs from it in every part."""
+    if is_zero and codec.is_nullable(info):
         return None
     info = codec.unwrap(info)
-    if isinstance(info, inspect.StructType) and isinstance(tree, dict | None):
-        return _build_struct(info, tree or {})
-    if tree is None:
-        return _ZERO_VALUES.get(type(info), type(None))()
-    if isinstance(info, inspect.CollectionType) and isinstance(tree, list):
-        return _ZERO_VALUES[type(info)](_build_value(info.item_type, item) for item in tree)
-    if isinstance(info, inspect.DictType) and isinstance(tree, dict):
-        return {key: _build_value(info.value_type, item) for key, item in tree.items()}
-    raise msgspec.ValidationError
+    if isinstance(info, codec.RECORD_TYPES):
+        fields = [each for each in info.fields if each.required or not is_zero]
+        return info.cls(**{each.name: build_placeholder(each.type, is_zero=is_zero) for each in fields})
+    if isinstance(info, inspect.CollectionType):
+        return build_collection(info, [] if is_zero else [build_placeholder(info.item_type)])
+    if isinstance(info, inspect.DictType):
+        return {} if is_zero else {"1": build_placeholder(info.value_type)}
+    examples: Any = SCALAR_EXAMPLES.get(type(info), (None, 1))
+    if isinstance(info, inspect.LiteralType | inspect.EnumType):
+        examples = info.values if isinstance(info, inspect.LiteralType) else list(info.cls)
+    return examples[0 if is_zero else -1]
 
 
-def _build_struct(info: inspect.StructType, tree: Mapping[str, Any]) -> Any:
-    values = {}
-    for field, declared in zip(info.fields, codec.get_fields(info.cls), strict=True):
-        value = tree.get(field.encode_name)
-        if field.required or field.encode_name in tree:
-            try:
-                values[field.name] = codec.decode_value(declared.type, value)
-            except msgspec.ValidationError:
-                values[field.name] = _build_value(field.type, value)
-    return info.cls(**values)
+def intersect(first: dict[str, Any], second: dict[str, Any], source: Any = None) -> dict[str, Any]:
+    """Returns what two objects have in common. An object that becomes empty stays only if ``source`` has it."""
+    common = {}
+    for key, value in first.items():
+        other = second.get(key, UNSET)
+        given = source.get(key) if isinstance(source, dict) else None
+        if value == other:
+            common[key] = value
+        elif isinstance(value, dict) and isinstance(other, dict):
+            if (inner := intersect(value, other, given)) or given is not None:
+                common[key] = inner
+        elif _is_list_of_objects(value) and _is_list_of_objects(other) and len(value) == len(other):
+            common[key] = list(map(intersect, value, other))
+    return common
+
+
+def _is_list_of_objects(value: Any) -> bool:
+    return isinstance(value, list) and all(isinstance(each, dict) for each in value)
+
+
+def without_zero_values(tree: Any) -> Any:
+    if isinstance(tree, dict):
+        return {key: without_zero_values(value) for key, value in tree.items() if value}
+    return list(map(without_zero_values, tree)) if isinstance(tree, list) else tree

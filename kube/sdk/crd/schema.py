@@ -255,11 +255,16 @@ def _build_builtin_record(info: Any, path: str, parents: tuple[type, ...]) -> Sc
         each.encode_name: _build_non_null_schema(each.type, f"{path}.{each.name}", parents)
         for each in info.fields
     }
+    required = sorted(required_field_names(f"{package}.{name}", facts.values()))
+    for each in info.fields:
+        # Go prints a time that is not set as null, as in a template's `creationTimestamp: null`.
+        if each.encode_name not in required and properties[each.encode_name].get("format") == "date-time":
+            properties[each.encode_name]["nullable"] = True
     for fact in facts.values():
         if fact.list_type and properties[fact.json].get("type") == "array":
             _add_list_type(properties[fact.json], fact)
     schema: Schema = {"type": "object", "properties": properties}
-    if required := sorted(required_field_names(f"{package}.{name}", facts.values())):
+    if required:
         schema["required"] = required
     if f"{package}.{name}" in ATOMIC:
         schema["x-kubernetes-map-type"] = "atomic"

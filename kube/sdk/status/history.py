@@ -30,7 +30,7 @@ class CallHistory:
         """The status, labels and annotations of each version. They are encoded, because the function may modify
         the objects that it gets.
         """
-        self._writes: deque[Write] = deque(maxlen=_MAX_ENTRIES)
+        self.writes: deque[Write] = deque(maxlen=_MAX_ENTRIES)
 
     def wrap(self, transport: Transport) -> "CallHistory":
         """Returns a transport that records the requests to another one in this history."""
@@ -49,7 +49,7 @@ class CallHistory:
                 if len(self._versions) > 2 * _MAX_ENTRIES:
                     del self._versions[next(iter(self._versions))]
                 if request.verb in ("update", "patch") and meta.resource_version.isdecimal():
-                    self._writes.append(Write(request, obj))
+                    self.writes.append(Write(request, obj))
         return result
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
@@ -76,7 +76,7 @@ class CallHistory:
         meta = obj.metadata
         return [
             each
-            for each in self._writes
+            for each in self.writes
             if each.result.metadata.uid == meta.uid
             and meta.resource_version.isdecimal()
             and int(each.result.metadata.resource_version) > int(meta.resource_version)

@@ -4,7 +4,7 @@ from base64 import b64encode
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from kube.client.kinds import Kind
+from kube.client.kinds import Kind, get_api_version_and_kind, get_user_class
 from kube.sdk.webhooks.webhook import Admission, Conversion
 
 CONFIGURATION_KINDS: Final = {
@@ -53,13 +53,23 @@ def assign_paths(routes: Iterable[Route]) -> dict[str, Route]:
     return paths
 
 
+def list_versions(route: Route, routes: Mapping[str, Route]) -> list[str]:
+    """Returns the route's version, and those that the operator can convert to it."""
+    for _, _, hook in routes.values():
+        if isinstance(hook, Conversion) and get_user_class(route.kind) in hook.classes:
+            return [get_api_version_and_kind(each)[0].rpartition("/")[2] for each in hook.classes]
+    return [route.gvr[1]]
+
+
 def build_admission_configurations(
     name: str, routes: Mapping[str, Route], address: Address
 ) -> list[dict[str, Any]]:
     webhooks: dict[str, list[dict[str, Any]]] = {}
-    for path, (_, (group, version, plural), hook) in routes.items():
+    for path, route in routes.items():
+        _, (group, _, plural), hook = route
         if isinstance(hook, Admission):
-            rule = {"apiGroups": [group], "apiVersions": [version], "resources": [plural]}
+            # A rule for one version would match nothing while the CRD lacks that version, as in a rollback.
+            rule = {"apiGroups": [group], "apiVersions": list_versions(route, routes), "resources": [plural]}
             entry = {
                 "name": path.removeprefix("/"),
                 "admissionReviewVersions": ["v1"],

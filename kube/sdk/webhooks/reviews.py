@@ -1,7 +1,6 @@
 """Answers AdmissionReviews and ConversionReviews by calling the user's functions."""
 
 import contextvars
-import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -16,19 +15,18 @@ from kube.base.concurrency.host_tasks import HostTaskOwner, call_async_host_func
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
-from kube.client.classes.incomplete import decode_incomplete, to_tree_without_defaults
 from kube.client.classes.merge import merge_changes
+from kube.client.classes.unchecked import UncheckedDecoder
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.kinds import get_api_version_and_kind, get_user_class
 from kube.sdk.client import Client
 from kube.sdk.convert import to_dict
-from kube.sdk.webhooks.configuration import Route
+from kube.sdk.webhooks.configuration import Route, list_versions
+from kube.sdk.webhooks.conversion import Tree, call_function, convert
 from kube.sdk.webhooks.webhook import Admission, Conversion
 
 _LOG: Final = get_logger(USER)
 _CONVERSION_TIMEOUT_SECONDS: Final = 30
-
-Tree = dict[str, Any]
 
 
 class Reviewer:
@@ -37,13 +35,29 @@ class Reviewer:
     def __init__(self, routes: Mapping[str, Route], client: Client) -> None:
         self.routes = routes
         self._client = client
+        self._conversions = {
+            cls: each.hook
+            for each in routes.values()
+            if isinstance(each.hook, Conversion)
+            for cls in each.hook.classes
+        }
+        self._paths = self._list_paths_of_other_versions() | dict(routes)
         self._tasks = HostTaskOwner("webhook", on_error=lambda *_: None)
         # In process, a function must not inherit the context variables of the API server's request.
         self._context = contextvars.copy_context()
 
+    def _list_paths_of_other_versions(self) -> dict[str, Route]:
+        """During an upgrade, the configuration of another release may name another version of a kind."""
+        paths = {}
+        for path, route in self.routes.items():
+            _, version, plural = route.gvr
+            for other in list_versions(route, self.routes):
+                paths[path.replace(f".{plural}.{version}.", f".{plural}.{other}.", 1)] = route
+        return paths
+
     async def __call__(self, path: str, body: bytes) -> tuple[int, bytes]:
         """Returns the HTTP status and the body of the response."""
-        route = self.routes.get(path)
+        route = self._paths.get(path)
         if route is None:
             return 404, f"this operator serves only {', '.join(self.routes)}".encode()
         try:
@@ -86,28 +100,46 @@ class Reviewer:
         return {**response, "warnings": list(map(str, warnings))}
 
     async def _admit(self, route: Route, hook: Admission, request: Tree, warnings: list[object]) -> Tree:
-        stored = request.get("object") or request["oldObject"]
-        obj = self._decode(route, stored)
+        cls = get_user_class(route.kind)
+        sent = request.get("object") or request["oldObject"]
+        stored = await self._convert(cls, sent)
+        old = request.get("oldObject") and await self._convert(cls, request["oldObject"])
+        try:
+            obj, unfit_old = self._decode(route, stored), None
+        except InvalidError:
+            if not (cls and old and (pair := _decode_with_ratcheting(cls, stored, old))):
+                raise
+            obj, unfit_old = pair
         providers: dict[str, Callable[[], object]] = {
-            "old": lambda: self._decode_old(route, request.get("oldObject")),
+            "old": lambda: unfit_old or self._decode_old(route, old),
             "client": lambda: self._client,
             "request": lambda: serializer.decode(AdmissionRequest, serializer.encode(request)),
             "warnings": lambda: warnings,
         }
         arguments = {name: providers[name]() for name in hook.parameters}
         if hook.type == "validate":
-            if (result := await _call(hook.function, obj, **arguments)) is not None:
+            if (result := await call_function(hook.function, obj, **arguments)) is not None:
                 raise TypeError(f"validate has to return None or raise, but returned {type(result).__name__}")
             return {"allowed": True}
         seen = codec.to_tree(obj)
-        result = await _call(hook.function, obj, **arguments)
+        result = await call_function(hook.function, obj, **arguments)
         if (getattr(result, "api_version", ""), getattr(result, "kind", "")) != (obj.api_version, obj.kind):
             raise TypeError(f"default has to return the {obj.kind}, but returned {type(result).__name__}")
-        cls = get_user_class(route.kind)
-        merged = merge_changes(stored, seen, to_dict(result), codec.inspect_class(cls) if cls else AnyType())
-        if patch := _build_json_patch(stored, merged):
+        new = to_dict(result) if unfit_old is None else codec.to_tree(result)
+        merged = merge_changes(stored, seen, new, codec.inspect_class(cls) if cls else AnyType())
+        if stored is not sent:
+            before, after = [await self._convert(cls, each, sent["apiVersion"]) for each in (stored, merged)]
+            merged = merge_changes(sent, before, after, AnyType())
+        if patch := _build_json_patch(sent, merged):
             return {"allowed": True, "patchType": "JSONPatch", "patch": serializer.encode(patch)}
         return {"allowed": True}
+
+    async def _convert(self, cls: type | None, tree: Tree, api_version: str = "") -> Tree:
+        """Converts an object of the kind of ``cls``, by default to that version."""
+        if cls is None or cls not in self._conversions:
+            return tree
+        wanted = api_version or get_api_version_and_kind(cls)[0]
+        return tree if tree["apiVersion"] == wanted else await convert(self._conversions[cls], tree, wanted)
 
     def _decode(self, route: Route, tree: Tree) -> Any:
         if cls := get_user_class(route.kind):
@@ -122,9 +154,13 @@ class Reviewer:
             return None
 
 
-async def _call(function: Callable[..., Any], obj: Any, **arguments: object) -> Any:
-    result = function(obj, **arguments)
-    return await result if inspect.isawaitable(result) else result
+def _decode_with_ratcheting(cls: type, new: Tree, old: Tree) -> tuple[Any, Any] | None:
+    """Returns both objects if each value that does not fit the class is unchanged, as the server's validation
+    allows. Otherwise an old object could never lose its finalizers.
+    """
+    after, before = UncheckedDecoder(), UncheckedDecoder()
+    pair = after.decode(cls, new), before.decode(cls, old)
+    return pair if all(each in before.misfits for each in after.misfits) else None
 
 
 def _report_failure(path: str, error: Exception) -> Tree:
@@ -153,29 +189,8 @@ def _build_json_patch(old: Tree, new: Tree, path: str = "") -> list[Tree]:
 
 
 async def _convert_objects(conversion: Conversion, request: Tree) -> Tree:
-    classes = {get_api_version_and_kind(each)[0]: each for each in conversion.classes}
-    wanted = request["desiredAPIVersion"]
     converted = []
     for tree in request["objects"]:
-        if unknown := {tree["apiVersion"], wanted} - classes.keys():
-            raise ValueError(f"convert has no functions for {min(unknown)}")
-        source = classes[tree["apiVersion"]]
-        obj, is_complete = decode_incomplete(source, tree)
-        original = obj.metadata
-        for target in (conversion.classes[0], classes[wanted]):
-            if target is not source:
-                obj = await _call(conversion.functions[source, target], obj)
-                if not isinstance(obj, target):
-                    raise TypeError(
-                        f"convert has to return a {target.__name__}, but returned {type(obj).__name__}"
-                    )
-                source = target
-        if obj.metadata.name != original.name:
-            raise TypeError("convert has to keep the metadata: pass metadata=obj.metadata")
-        # The server does not validate the result, and would store a value of the wrong type.
-        result = codec.to_checked_tree(obj) if is_complete else to_tree_without_defaults(obj)
-        if "status" not in tree and "status" not in to_tree_without_defaults(obj):
-            result.pop("status", None)
-        converted.append(result)
+        converted.append(await convert(conversion, tree, request["desiredAPIVersion"]))
         await checkpoint()
     return {"result": {"status": "Success"}, "convertedObjects": converted}

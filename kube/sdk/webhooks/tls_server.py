@@ -1,5 +1,6 @@
 """Serves webhooks over TLS, for an API server in another process."""
 
+import asyncio
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -15,7 +16,11 @@ from kube.sdk.webhooks.reviews import Reviewer
 
 _MAX_BODY_BYTES: Final = 256 * 1024 * 1024
 """kube-apiserver converts a whole list in one request."""
-_SHUTDOWN_SECONDS: Final = 1.0
+_SHUTDOWN_SECONDS: Final = 5.0
+_DRAIN_SECONDS: Final = 1.0
+"""The API server does not repeat a call that meets a closing connection. So a stopping server first ends the
+busy connections with ``Connection: close``.
+"""
 
 
 class _ReloadingCertificate:
@@ -60,8 +65,12 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
     async def handle(request: web.Request) -> web.Response:
         status, body = await reviewer(request.path, await request.read())
         content_type = "application/json" if status == 200 else "text/plain"
-        return web.Response(status=status, body=body, content_type=content_type)
+        response = web.Response(status=status, body=body, content_type=content_type)
+        if is_stopping:
+            response.force_close()
+        return response
 
+    is_stopping = False
     certificate = _ReloadingCertificate(cert_dir)
     application = web.Application(client_max_size=_MAX_BODY_BYTES)
     application.router.add_post("/{path:.*}", handle)
@@ -75,5 +84,8 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
             raise ListenError(host, port, f"{error}; pass another webhook_listen") from None
         yield
     finally:
+        is_stopping = True
+        if runner.server is not None and runner.server.connections:
+            await asyncio.sleep(_DRAIN_SECONDS)
         await runner.cleanup()
         await reviewer.aclose()
