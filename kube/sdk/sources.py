@@ -56,8 +56,11 @@ class ManifestItem(NamedTuple):
     @property
     def type(self) -> tuple[str, str]:
         """The apiVersion and kind. Raises ApiError (400)."""
-        with _add_location_to_errors(self.place):
+        try:
             return convert.get_type_meta(self.tree)
+        except Exception:  # each apply reads this several times, and the context manager is slow
+            with _add_location_to_errors(self.place):
+                raise
 
     def decode(self, resources: ResourceTable) -> Any:
         """Returns the typed object. Raises ApiError (400)."""

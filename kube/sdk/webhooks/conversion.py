@@ -41,12 +41,12 @@ async def convert(conversion: Conversion, tree: Tree, api_version: str) -> Tree:
         return incomplete.intersect(result, other, tree)
     if not incomplete.has_all_defaults(obj, tree):
         return incomplete.to_tree_without_defaults(converted)
-    result = codec.to_tree(converted)
+    whole: Tree = codec.to_tree(converted)
     if not decoder.misfits:
-        _check_types(target, result)
+        _check_types(target, whole)
     if "status" not in tree and "status" not in incomplete.to_tree_without_defaults(converted):
-        result.pop("status", None)
-    return result
+        whole.pop("status", None)
+    return whole
 
 
 async def call_function(function: Callable[..., Any], obj: Any, **arguments: object) -> Any:
