@@ -119,7 +119,7 @@ ATTRIBUTES = {
     "HeldLock": {"key", "lease", "revision"},
     "Informer": {"error"},
     "KubeconfigError": {"path"},
-    "PodProgram": {"args", "container", "environment", "name", "namespace"},
+    "PodProgram": {"args", "container", "environment", "host", "name", "namespace"},
     "Ref": {"path", "tell"},
     "RowView": {"columns", "size"},
     "Rule": {"hits"},
