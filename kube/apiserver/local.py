@@ -23,6 +23,7 @@ from kube.apiserver.backend.interface import Backend
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.storage.interface import StoredEvent
 from kube.base.concurrency.cost import IS_LENGTHY
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS, run_outside_process
 from kube.client.interface import ObjectList, Request, WatchHandle, WatchSink
 
 _BINARY_NAME_BY_USER: Final = {
@@ -59,6 +60,8 @@ class LocalTransport:
         self._closed = False
 
     async def call(self, request: Request) -> Any:
+        if CURRENT_PROCESS.get() is not None:
+            return await run_outside_process(self.call(request))
         if IS_LENGTHY.get():
             IS_LENGTHY.set(False)
         user = _controller_user(request.service_account) if request.service_account else self.user
@@ -76,6 +79,8 @@ class LocalTransport:
         )
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+        if CURRENT_PROCESS.get() is not None:
+            return await run_outside_process(self.watch(request, sink))
         watch = _LocalWatch(self._watches, sink)
         user = _controller_user(request.service_account) if request.service_account else self.user
         watch.attach_watch_handle(await self._backend.watch(request, user, watch))

@@ -1,6 +1,6 @@
 """An event loop that runs on virtual time: when no callback is ready, the clock jumps to the next timer.
 
-Using sockets, threads or subprocesses raises an error, so a run depends only on its seed.
+TCP connections stay in memory, and using threads or subprocesses raises an error, so a run depends only on its seed.
 """
 
 import asyncio
@@ -15,6 +15,11 @@ from contextvars import Context, copy_context
 from heapq import heapify, heappop, heappush
 from typing import Any, NoReturn, TypeVar, TypeVarTuple, Unpack
 
+from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks, wait_for_tasks
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.simulation.network.event_loop import InMemoryNetworkLoop, UnsupportedIOError
+from kube.simulation.network.hosts import find_process
+
 T = TypeVar("T")
 _Ts = TypeVarTuple("_Ts")
 
@@ -24,12 +29,10 @@ RESOLUTION = 1e-9
 MINUTE = 60.0
 MIN_CANCELLATIONS = 100
 """The number of cancelled timers below which compacting the heap is not worthwhile."""
+_UNWIND_ATTEMPTS = 5
+"""How often the tasks of ended containers are cancelled at the end of a run, before they are aborted."""
 _CTRL_C_POLL_SECONDS = 0.1
 """On Windows, Ctrl-C does not interrupt a wait."""
-
-
-class UnsupportedIOError(NotImplementedError):
-    """Simulated code tried to use a socket, a thread, a subprocess or a signal."""
 
 
 class DeadlockError(RuntimeError):
@@ -81,7 +84,7 @@ def _missing_asyncio_internals(loop: asyncio.BaseEventLoop) -> list[str]:
     return [name for owner, names in needed for name in names if not hasattr(owner, name)]
 
 
-class VirtualTimeLoop(asyncio.BaseEventLoop):
+class VirtualTimeLoop(InMemoryNetworkLoop):
     """An event loop on virtual time. Callbacks run in the order in which they became ready. ``time`` starts
     at 0 and advances only between iterations.
 
@@ -110,6 +113,10 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         self._numbers = itertools.count()
         self._cancellations = 0
         """The number of timers cancelled since the heap was last compacted."""
+        self._frozen: list[_CallbackHandle] = []
+        """The callbacks that were held back because their container has ended."""
+        self.thread_error: UnsupportedIOError | None = None
+        """The error that another thread got for calling this loop. The task that waits for that thread never sees it."""
 
     def time(self) -> float:
         return self._now
@@ -151,7 +158,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         self._minute = (self.turns, self._now)
 
     def _run_once(self) -> None:
-        timers, due = self._timers, self._due
+        timers, due, ended = self._timers, self._due, self._ended_processes
         self.turns += 1
         if self.turns - self._minute[0] > self.max_turns:
             self._check_for_livelock()
@@ -168,6 +175,9 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
             handle = due.popleft()
             if handle._cancelled:  # noqa: SLF001  # an event loop may use the internals of its handles
                 continue
+            if ended and (process := handle._context.get(CURRENT_PROCESS)) and process.has_ended:  # noqa: SLF001  # an event loop may use the internals of its handles
+                self._frozen.append(handle)
+                continue
             try:
                 handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # an event loop may use the internals of its handles
             except (SystemExit, KeyboardInterrupt):
@@ -176,6 +186,34 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
                 self.call_exception_handler(
                     {"message": f"Exception in callback {handle!r}", "exception": error, "handle": handle}
                 )
+
+    def run_until_complete(self, future: Any) -> Any:
+        try:
+            return super().run_until_complete(future)
+        except Exception as error:
+            if self.thread_error is not None:
+                error.add_note(f"Before this error, {self.thread_error}")
+            raise
+        finally:
+            if self._ended_processes and not self.is_running():
+                super().run_until_complete(self._unwind_frozen_tasks())
+
+    async def _unwind_frozen_tasks(self) -> None:
+        """Lets the tasks of ended containers clean up, now that the run is over. Python can't discard a coroutine
+        without running its ``finally`` blocks, and the garbage collector would run them during a later run.
+        """
+        for _ in range(_UNWIND_ATTEMPTS):
+            tasks = [
+                task for task in asyncio.all_tasks() if (owner := find_process(task)) and owner.has_ended
+            ]
+            self._ended_processes.clear()
+            self._due.extend(self._frozen)
+            self._frozen.clear()
+            for task in tasks:
+                task.cancel()
+                task.add_done_callback(lambda done: done.cancelled() or done.exception())
+            await wait_for_tasks(tasks, STOP_SECONDS)
+        await abort_tasks([task for task in tasks if not task.done()])
 
     def _timer_handle_cancelled(self, handle: asyncio.TimerHandle) -> None:  # noqa: ARG002  # signature required by asyncio
         """Removes cancelled timers once they make up more than half of the heap. The remaining timers keep
@@ -195,34 +233,56 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
     ) -> asyncio.Handle:
         """Behaves like ``call_soon``. Raises UnsupportedIOError if called from another thread."""
         if asyncio._get_running_loop() is not self:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
-            raise UnsupportedIOError("a thread called into the simulation")
+            error = UnsupportedIOError(f"a thread called into the simulation: {_NO_THREADS}")
+            self.thread_error = error
+            raise error
         return self.call_soon(callback, *args, context=context)
 
 
 def _build_unsupported_method(name: str) -> Callable[..., NoReturn]:
     def raise_unsupported(self: VirtualTimeLoop, *_: object, **__: object) -> NoReturn:
-        raise UnsupportedIOError(f"{type(self).__name__}.{name}: there is no outside world under simulation")
+        message = f"{name} does not work on virtual time: {UNSUPPORTED_METHODS[name]}"
+        if process := CURRENT_PROCESS.get():  # a web framework would turn the error into a bare status 500
+            self.network.timeline.record_failure(f"{process.name}: {message}")
+        raise UnsupportedIOError(message)
 
     raise_unsupported.__name__ = name
     return raise_unsupported
 
 
-UNSUPPORTED_METHODS = (
-    *(
-        "add_reader",
-        "remove_reader",
-        "add_writer",
-        "remove_writer",
-        "add_signal_handler",
-        "remove_signal_handler",
-    ),
-    *("run_in_executor", "getaddrinfo", "getnameinfo", "sock_recv", "sock_recv_into", "sock_recvfrom"),
-    *("sock_sendall", "sock_sendto", "sock_connect", "sock_accept", "sock_sendfile", "sendfile", "start_tls"),
-    *("create_connection", "create_server", "create_datagram_endpoint", "create_unix_connection"),
-    *("create_unix_server", "connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"),
-    *("subprocess_exec", "subprocess_shell"),
+_NO_THREADS = (
+    "the clock can't wait for a thread. Call the function directly, and define FastAPI's handlers and "
+    "dependencies with async def"
 )
-"""The event loop methods that do real I/O, which the virtual-time loop does not support. Calling one raises
+_NO_DESCRIPTORS = (
+    "the loop watches no real files or sockets. Use asyncio.open_connection or asyncio.start_server"
+)
+UNSUPPORTED_METHODS = {
+    "run_in_executor": _NO_THREADS,
+    **dict.fromkeys(("add_reader", "remove_reader", "add_writer", "remove_writer"), _NO_DESCRIPTORS),
+    **dict.fromkeys(("sock_recv", "sock_recv_into", "sock_sendall", "sock_accept"), _NO_DESCRIPTORS),
+    **dict.fromkeys(("connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"), _NO_DESCRIPTORS),
+    **dict.fromkeys(
+        ("sendfile", "sock_sendfile"), "it needs a real socket. Read the file and write its content"
+    ),
+    **dict.fromkeys(
+        ("create_datagram_endpoint", "sock_recvfrom", "sock_recvfrom_into", "sock_sendto"),
+        "the network has no UDP. Use TCP, or run this test on real time",
+    ),
+    **dict.fromkeys(
+        ("create_unix_connection", "create_unix_server"),
+        "the network has no Unix sockets. Use TCP on 127.0.0.1",
+    ),
+    **dict.fromkeys(
+        ("add_signal_handler", "remove_signal_handler"),
+        "the loop gets no signals. Catch CancelledError, which a pod's coroutine gets in place of SIGTERM",
+    ),
+    **dict.fromkeys(
+        ("subprocess_exec", "subprocess_shell"),
+        "the clock can't wait for a process. Use a coroutine in its place, or run this test on real time",
+    ),
+}
+"""The event loop methods that the virtual-time loop does not support, with the cause and a remedy. Calling one raises
 UnsupportedIOError immediately, even before it is awaited.
 """
 

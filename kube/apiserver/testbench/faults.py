@@ -4,10 +4,10 @@ from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from itertools import count
 from math import inf
-from typing import Any, Self, TypeVar, Unpack, cast
+from typing import Any, Protocol, Self, TypeVar, Unpack, cast
 
 from kube.api.resources import ResourceTable
-from kube.apimachinery.durations import Span
+from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
 from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
@@ -28,7 +28,7 @@ class Rule:
         self.id = id_
         self.spec = spec
         self.hits = 0
-        """The number of requests and watches that the rule has affected."""
+        """The number of requests and watches that the rule has affected. For a fault between pods, it grows with each affected packet."""
         self._removed = removed
         self._seen = 0
         self._rng = SeededRandom(spec.seed)
@@ -73,8 +73,19 @@ class Rule:
         self._delayed_watches[late] = None
 
 
+class Traffic(Protocol):
+    """The traffic between the pods of a cluster on virtual time."""
+
+    def add(self, rule: Rule, first: str, second: str | None) -> None:
+        """Delays the traffic by the rule's seconds, or drops it if the rule has none. Raises ValueError."""
+
+    def remove(self, rule: Rule) -> None: ...
+
+
 class Faults:
-    """Injects API faults. Each method adds a rule and returns it, or raises ValueError for an unknown
+    """Injects faults into the API, and on virtual time into the traffic between pods.
+
+    Each method adds a rule and returns it, or raises ValueError for an unknown
     resource, verb or keyword.
 
     Requests are selected by ``user``, ``agent``, ``verb``, ``resource``, ``namespace`` and ``name``. By
@@ -83,16 +94,22 @@ class Faults:
     """
 
     def __init__(
-        self, interceptor: ApiRequestInterceptor, table: Callable[[], ResourceTable], clock: Clock
+        self,
+        interceptor: ApiRequestInterceptor,
+        table: Callable[[], ResourceTable],
+        clock: Clock,
+        traffic: Callable[[], Traffic | None] = lambda: None,
     ) -> None:
         self._clock = clock
         self._interceptor = interceptor
         self._table = table
         self._rules: dict[int, Rule] = {}
+        self._traffic = traffic
+        self._traffic_rules: dict[int, tuple[Rule, Traffic]] = {}
         self._ids = count(1)
 
     def __iter__(self) -> Iterator[Rule]:
-        return iter(tuple(self._rules.values()))
+        return iter((*self._rules.values(), *(rule for rule, _ in self._traffic_rules.values())))
 
     def fail(self, *, status: int = 500, retry_after: int | None = None, **which: Unpack[Selection]) -> Rule:
         """Rejects requests with ``status`` (400 to 599). A 429 tells the client to retry after
@@ -125,6 +142,42 @@ class Faults:
     def expire_watches(self, **which: Unpack[Selection]) -> Rule:
         """Ends existing and new watches with status 410, which forces their clients to relist."""
         return self.add({"action": "expire-watches", **which})
+
+    def partition(self, first: str, second: str | None = None) -> Rule:
+        """Drops all packets between two groups of pods, or between ``first`` and all others. A group is
+        ``"pod/NAME"``, ``"node/NAME"``, ``"zone/NAME"``, a label selector such as ``"app=web"``, or ``"test"``
+        for the test's own connections.
+
+        Raises RuntimeError unless the cluster runs ``programs`` on virtual time.
+        """
+        return self._add_traffic_rule(RuleSpec(action="partition"), first, second)
+
+    def delay_traffic(self, seconds: Span, first: str, second: str | None = None) -> Rule:
+        """Delays the packets between two groups of pods in each direction. The groups are as for ``partition``."""
+        spec = RuleSpec(action="delay-traffic", seconds=parse_positive_duration(seconds, "the delay"))
+        return self._add_traffic_rule(spec, first, second)
+
+    def heal(self) -> None:
+        """Removes the rules of ``partition`` and ``delay_traffic``."""
+        for id_ in tuple(self._traffic_rules):
+            self._remove_traffic_rule(id_)
+
+    def _add_traffic_rule(self, spec: RuleSpec, first: str, second: str | None) -> Rule:
+        traffic = self._traffic()
+        if traffic is None:
+            raise RuntimeError(
+                "faults between pods need a running cluster with programs on virtual time: "
+                "use @pytest.mark.kube_simulation(programs=...), or kube.simulation.run"
+            )
+        rule = Rule(next(self._ids), spec, self._remove_traffic_rule)
+        traffic.add(rule, first, second)
+        self._traffic_rules[rule.id] = rule, traffic
+        return rule
+
+    def _remove_traffic_rule(self, id_: int) -> None:
+        if id_ in self._traffic_rules:
+            rule, traffic = self._traffic_rules.pop(id_)
+            traffic.remove(rule)
 
     def add(self, fields: dict[str, Any]) -> Rule:
         """Adds a fault injection rule, given as the JSON object that the HTTP API accepts."""
@@ -159,7 +212,7 @@ class Faults:
         the first injected error are skipped.
         """
         delay = 0.0
-        for rule in self:
+        for rule in tuple(self._rules.values()):
             spec = rule.spec
             if not rule.takes(call):
                 continue

@@ -5,7 +5,7 @@ only when a policy does.
 """
 
 import ipaddress
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final, Literal
 
@@ -109,12 +109,40 @@ class NamedPortSet(msgspec.Struct, frozen=True):
 AddressSet = PeerIPSet | NamedPortSet
 
 
+class Peer(msgspec.Struct, frozen=True):
+    """One end of a connection. ``pod`` is None if it is not a pod."""
+
+    ip: str
+    pod: NetworkPolicyPodInfo | None
+    namespace_labels: Mapping[str, str]
+
+    def get_set_elements(self, addresses: AddressSet) -> Iterable[str]:
+        return () if self.pod is None else addresses.elements(self.pod, self.namespace_labels)
+
+
 class NftMatch(msgspec.Struct, frozen=True):
     """A match expression in an nftables rule. If ``family`` is None, it matches both IPv4 and IPv6."""
 
     text: str = ""
     family: Family | None = None
     sets: tuple[AddressSet, ...] = ()
+    networks: tuple[ipaddress.IPv4Network | ipaddress.IPv6Network, ...] = ()
+    """The CIDR of an IP block, followed by its exceptions."""
+    protocol: str = ""
+    port_ranges: tuple[tuple[int, int], ...] = ()
+
+    def matches_peer(self, peer: Peer) -> bool:
+        if self.networks:
+            is_inside, *exceptions = (ipaddress.ip_address(peer.ip) in each for each in self.networks)
+            return is_inside and not any(exceptions)
+        return all(peer.ip in peer.get_set_elements(each) for each in self.sets)
+
+    def matches_port(self, server: Peer, protocol: str, port: int) -> bool:
+        if self.protocol not in ("", protocol):
+            return False
+        if self.port_ranges:
+            return any(first <= port <= last for first, last in self.port_ranges)
+        return all(f"{server.ip} . {port}" in server.get_set_elements(each) for each in self.sets)
 
 
 MATCH_ALL_TRAFFIC: Final = (NftMatch(),)
@@ -128,6 +156,16 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
     pods: Selector
     rules: Mapping[Direction, tuple[str, ...]]
     sets: tuple[AddressSet, ...]
+    matches: Mapping[Direction, Sequence[tuple[NftMatch, NftMatch]]]
+    """The peer and the port of each rule."""
+
+    def allows(self, direction: Direction, client: Peer, server: Peer, protocol: str, port: int) -> bool:
+        """Evaluates the rules for a new connection, on a network that has no nftables."""
+        other = client if direction == "ingress" else server
+        return any(
+            peers.matches_peer(other) and ports.matches_port(server, protocol, port)
+            for peers, ports in self.matches[direction]
+        )
 
 
 def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
@@ -144,6 +182,7 @@ def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) 
         allowed["egress"] = [(rule.to, rule.ports) for rule in spec.egress]
     rules: dict[Direction, tuple[str, ...]] = {}
     sets: dict[AddressSet, None] = {}
+    matches: dict[Direction, list[tuple[NftMatch, NftMatch]]] = {direction: [] for direction in allowed}
     for direction, entries in allowed.items():
         side = "saddr" if direction == "ingress" else "daddr"
         texts = []
@@ -153,8 +192,9 @@ def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) 
                     if peer.family is None or port.family in {None, peer.family}:
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
+                        matches[direction].append((peer, port))
         rules[direction] = tuple(texts)
-    return CompiledPolicy(parse_selector_or_match_nothing(spec.pod_selector), rules, tuple(sets))
+    return CompiledPolicy(parse_selector_or_match_nothing(spec.pod_selector), rules, tuple(sets), matches)
 
 
 def _compile_peers(
@@ -183,7 +223,7 @@ def _compile_ip_block(block: IPBlock, side: str) -> Iterator[NftMatch]:
     if networks:
         excluded = ipaddress.collapse_addresses(networks)
         text += f" {family} {side} != {{ {', '.join(map(str, excluded))} }}"
-    yield NftMatch(text, family)
+    yield NftMatch(text, family, networks=(network, *networks))
 
 
 def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[NftMatch]:
@@ -197,7 +237,7 @@ def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, .
             for family in () if check_port_name(port.port) else families:
                 named = NamedPortSet(family, protocol, port.port)
                 text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
-                yield NftMatch(text, family, (named,))
+                yield NftMatch(text, family, (named,), protocol=protocol)
         else:
             first = port.port or 0
             last = port.end_port or port.port or _MAX_PORT
@@ -207,7 +247,9 @@ def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, .
         merged = ", ".join(
             f"{first}-{last}" if first < last else str(first) for first, last in _merge_ranges(numbers)
         )
-        yield NftMatch(f"{protocol.lower()} dport {{ {merged} }}")
+        yield NftMatch(
+            f"{protocol.lower()} dport {{ {merged} }}", protocol=protocol, port_ranges=tuple(numbers)
+        )
 
 
 def _merge_ranges(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -1,0 +1,27 @@
+"""Identifies the container whose code is running on the virtual-time loop.
+
+The loop stops running a container's callbacks when the container is killed. Code that the container shares with
+the rest of the cluster must therefore run outside of it, or it could stop while it holds a lock.
+"""
+
+import asyncio
+from collections.abc import Awaitable
+from contextvars import ContextVar
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
+
+CURRENT_PROCESS: Final[ContextVar[Any]] = ContextVar("kube_process", default=None)
+"""The current ``kube.simulation.network.hosts.Process``, or None outside of a container."""
+
+
+async def run_outside_process(work: Awaitable[T]) -> T:
+    """Completes ``work`` even if the current container is killed meanwhile. In that case it does not return."""
+    process = CURRENT_PROCESS.get()
+    CURRENT_PROCESS.set(None)
+    try:
+        return await work
+    finally:
+        CURRENT_PROCESS.set(process)
+        if process.has_ended:
+            await asyncio.sleep(0)  # the loop does not resume this task

@@ -1,0 +1,5 @@
+"""The in-memory network of the virtual-time loop.
+
+``tcp``, ``hosts`` and ``stack`` stand in for the kernel, and ``event_loop`` runs asyncio's own transports and servers
+on top of them. They know nothing about Kubernetes. ``cluster`` adds pods, Services, DNS, NetworkPolicies and faults.
+"""

@@ -1,0 +1,124 @@
+"""Hosts, which have an IP address and ports, and the processes that run on them."""
+
+import asyncio
+import gc
+import itertools
+import sys
+from collections.abc import Awaitable, Callable
+from contextvars import Context, copy_context
+from typing import Any, Final, Protocol
+
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.simulation.network.timeline import Timeline
+
+Address = tuple[str, int]
+
+_EPHEMERAL_PORTS: Final = range(32768, 61000)
+_KILLED_EXIT_CODE: Final = 137
+
+
+class Host:
+    """A pod, or the machine on which the test itself runs."""
+
+    def __init__(
+        self, name: str, ip: str, *, namespace: str = "default", node: str = "", uid: str = ""
+    ) -> None:
+        self.name = name
+        self.ip = ip
+        self.namespace = namespace
+        self.node = node
+        self.uid = uid
+        self.has_power = True
+        self.processes: dict[Process, None] = {}
+        self._ports = itertools.cycle(_EPHEMERAL_PORTS)
+
+    def __str__(self) -> str:
+        return self.name if self.namespace == "default" else f"{self.namespace}/{self.name}"
+
+    def next_ephemeral_port(self) -> int:
+        return next(self._ports)
+
+
+class OwnedSocket(Protocol):
+    def close_with_process(self, *, is_killed: bool) -> None: ...
+
+
+class Process:
+    """The tasks, callbacks and sockets of one container. They belong to it through their context.
+
+    Once it has ended, the loop holds its callbacks back. Cancelling its tasks would not be enough, because their
+    ``except`` and ``finally`` blocks would run.
+    """
+
+    def __init__(self, host: Host, name: str, timeline: Timeline, ended: list["Process"]) -> None:
+        """The process adds itself to ``ended`` when it ends."""
+        self.host = host
+        self.name = name
+        self.has_ended = False
+        self.sockets: dict[OwnedSocket, None] = {}
+        self._timeline = timeline
+        self._ended = ended
+        self._changed = asyncio.Event()
+        self._frozen_tasks: list[asyncio.Task[Any]] = []
+        """Keeps the tasks from the garbage collector, which would run their ``finally`` blocks."""
+        host.processes[self] = None
+
+    async def run(self, function: Callable[[], Awaitable[object]]) -> object:
+        """Runs the container's main coroutine, and returns its result, or 137 if the process is killed.
+        Cancellations are passed on to the coroutine.
+        """
+        if self.has_ended:
+            return _KILLED_EXIT_CODE
+        self._timeline.record(f"{self.name} started")
+        context = copy_context()
+        context.run(CURRENT_PROCESS.set, self)
+        owner = TaskOwner(self.name, on_error=lambda *_: None)
+        main = context.run(owner.start, self._run_until_exit(function), name="main")
+        main.add_done_callback(lambda _: self._end("exited"))  # it may be cancelled before its first step
+        while not self.has_ended:
+            try:
+                await self._changed.wait()
+            except asyncio.CancelledError:
+                if not self.has_ended:
+                    self._timeline.record(f"{self.name} got SIGTERM")
+                    main.cancel()
+        return main.result() if main.done() else _KILLED_EXIT_CODE
+
+    async def _run_until_exit(self, function: Callable[[], Awaitable[object]]) -> object:
+        try:
+            return await function()
+        except Exception as error:
+            self._timeline.record_failure(f"{self.name} raised {error!r}")
+            raise
+        finally:
+            self._end("exited")
+
+    def kill(self) -> None:
+        """Stops the process's code where it is, and resets its connections. Idempotent."""
+        self._end("was killed", is_killed=True)
+
+    def _end(self, how: str, *, is_killed: bool = False) -> None:
+        if self.has_ended:
+            return
+        self.has_ended = True
+        self._ended.append(self)
+        del self.host.processes[self]
+        if self.host.has_power:
+            self._timeline.record(f"{self.name} {how}")
+        for each in tuple(self.sockets):
+            each.close_with_process(is_killed=is_killed)
+        others = asyncio.all_tasks() - {asyncio.current_task()}
+        self._frozen_tasks = [task for task in others if find_process(task) is self]
+        for task in self._frozen_tasks:
+            task.cancel()  # it stays frozen, but gives up its place in the queues and locks that it waits for
+        self._changed.set()
+
+
+def find_process(task: asyncio.Task[Any]) -> Process | None:
+    if sys.version_info >= (3, 12):
+        context = task.get_context()
+    else:
+        context = next(each for each in gc.get_referents(task) if isinstance(each, Context))
+    process: Process | None = context.get(CURRENT_PROCESS)
+    return process

@@ -1,0 +1,157 @@
+"""The API objects that the network depends on: names, NetworkPolicies, and the pods and nodes that faults select."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
+from kube.api.helpers.pods import is_pod_ready, is_pod_terminating
+from kube.api.types.core_v1 import Namespace, Node, Pod, Service
+from kube.api.types.discovery_v1 import EndpointSlice
+from kube.api.types.networking_v1 import NetworkPolicy
+from kube.cri.network.policy_rules import (
+    CompiledPolicy,
+    Direction,
+    NetworkPolicyPodInfo,
+    Peer,
+    compile_network_policy,
+    to_network_policy_pod_info,
+)
+from kube.dns.index import ClusterDNSIndex
+from kube.dns.zone import Zone
+from kube.simulation.network.hosts import Host
+from kube.simulation.network.timeline import Timeline
+
+DOMAIN: Final = "cluster.local"
+_DNS_POD: Final = NetworkPolicyPodInfo(
+    "kube-system", {"k8s-app": "kube-dns"}, ("10.96.0.10",), (("UDP", "dns", 53),)
+)
+"""CoreDNS as kubeadm installs it, for egress policies."""
+
+
+class ClusterObjects:
+    def __init__(self, timeline: Timeline) -> None:
+        self.dns = ClusterDNSIndex()
+        self.pods: dict[str, Pod] = {}
+        """The pods by UID."""
+        self.nodes: dict[str, Node] = {}
+        self.pod_ips: dict[str, tuple[str, str]] = {}
+        """The name and the node of the last pod that had each address. It may have been deleted."""
+        self.node_ips: dict[str, str] = {}
+        self.service_ips: dict[str, str] = {}
+        """The name of the last Service that had each cluster IP."""
+        self.handlers: dict[type[Any], Callable[[Any, Any], None]] = {
+            Service: self._on_service_changed,
+            EndpointSlice: self.dns.endpoint_slice_changed,
+            Namespace: self._on_namespace_changed,
+            NetworkPolicy: self._on_policy_changed,
+            Node: self._on_node_changed,
+            Pod: self._on_pod_changed,
+        }
+        self._timeline = timeline
+        self._zone = Zone(self.dns, DOMAIN)
+        self._namespace_labels: dict[str, Mapping[str, str]] = {}
+        self._policies: dict[str, dict[str, CompiledPolicy]] = {}
+
+    def get_zone(self, node: str) -> str:
+        return self.nodes[node].metadata.labels.get(ZONE_LABEL, "") if node in self.nodes else ""
+
+    def look_up(self, name: str, namespace: str) -> tuple[list[str], str]:
+        """Resolves a name with a pod's search domains. Returns its addresses, or the outside name that it points to."""
+        suffixes = (
+            ("",)
+            if name.endswith(".")
+            else (f".{namespace}.svc.{DOMAIN}", f".svc.{DOMAIN}", f".{DOMAIN}", "")
+        )
+        for suffix in suffixes:
+            answer = self._zone.answer(name.removesuffix(".") + suffix, "A")
+            if answer is not None and (answer.records or answer.alias):
+                return [str(record.data[0]) for record in answer.records], answer.alias
+        return [], ""
+
+    def explain_denial(self, source: Host, target: Host, port: int) -> str:
+        """Returns why NetworkPolicies deny a TCP connection, or "" if they allow it."""
+        if source is target or not self._policies:
+            return ""
+        client, server = self._to_peer(source), self._to_peer(target)
+        if names := self._find_denying_policies("egress", client, server, "TCP", port):
+            return f"NetworkPolicy {names} denies the egress from {source} to port {port} of {target}"
+        if names := self._find_denying_policies("ingress", client, server, "TCP", port):
+            return f"NetworkPolicy {names} denies the ingress to port {port} of {target}"
+        return ""
+
+    def explain_dns_denial(self, source: Host) -> str:
+        if not self._policies:
+            return ""
+        server = Peer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
+        names = self._find_denying_policies("egress", self._to_peer(source), server, "UDP", 53)
+        return names and f"NetworkPolicy {names} denies the egress to cluster DNS: allow UDP port 53"
+
+    def _to_peer(self, host: Host) -> Peer:
+        pod = self.pods.get(host.uid)
+        info = None if pod is None else to_network_policy_pod_info(pod, (host.ip,))
+        return Peer(host.ip, info, self._namespace_labels.get(host.namespace, {}))
+
+    def _find_denying_policies(
+        self, direction: Direction, client: Peer, server: Peer, protocol: str, port: int
+    ) -> str:
+        pod = client.pod if direction == "egress" else server.pod
+        if pod is None:
+            return ""
+        selecting = {
+            name: policy
+            for name, policy in self._policies.get(pod.namespace, {}).items()
+            if direction in policy.rules and policy.pods.matches(pod.labels)
+        }
+        if any(policy.allows(direction, client, server, protocol, port) for policy in selecting.values()):
+            return ""
+        return ", ".join(selecting)
+
+    # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.
+
+    def _on_service_changed(self, old: Service | None, new: Service | None) -> None:
+        self.dns.on_service_changed(old, new)
+        if new is not None:
+            self.service_ips[new.spec.cluster_ip] = new.metadata.name
+
+    def _on_namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
+        self.dns.on_namespace_changed(old, new)
+        if old is not None:
+            del self._namespace_labels[old.metadata.name]
+        if new is not None:
+            self._namespace_labels[new.metadata.name] = new.metadata.labels
+
+    def _on_policy_changed(self, old: NetworkPolicy | None, new: NetworkPolicy | None) -> None:
+        if old is not None:
+            del self._policies[old.metadata.namespace][old.metadata.name]
+        if new is not None:
+            compiled = compile_network_policy(new, ("ip",))
+            self._policies.setdefault(new.metadata.namespace, {})[new.metadata.name] = compiled
+
+    def _on_node_changed(self, old: Node | None, new: Node | None) -> None:
+        if old is not None:
+            del self.nodes[old.metadata.name]
+        if new is not None:
+            name = new.metadata.name
+            self.nodes[name] = new
+            self.node_ips |= {each.address: name for each in new.status.addresses}
+            if old is not None and is_node_ready(old) != is_node_ready(new):
+                self._timeline.record(f"node {name} is {'Ready' if is_node_ready(new) else 'NotReady'}")
+
+    def _on_pod_changed(self, old: Pod | None, new: Pod | None) -> None:
+        if old is not None:
+            del self.pods[old.metadata.uid]
+        if new is None:
+            return
+        self.pods[new.metadata.uid] = new
+        if new.status.pod_ip and not new.spec.host_network:
+            self.pod_ips[new.status.pod_ip] = new.metadata.name, new.spec.node_name
+        if old is not None and _describe_state(old) != _describe_state(new):
+            self._timeline.record(
+                f"pod {new.metadata.name} on {new.spec.node_name or 'no node'} is {_describe_state(new)}"
+            )
+
+
+def _describe_state(pod: Pod) -> str:
+    if is_pod_terminating(pod):
+        return "terminating"
+    return "ready" if is_pod_ready(pod) else "not ready"

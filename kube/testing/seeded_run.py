@@ -1,0 +1,66 @@
+"""Runs one seed of a test with the marker ``kube_simulation``."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from typing import Any, Final
+
+from kube.apimachinery.durations import Span, parse_positive_duration
+from kube.base.clock import LoopClock
+from kube.cluster.cluster import Cluster
+from kube.simulation.loop import VirtualTimeLoop, run_on_loop
+
+_START_TIME: Final = 1_800_000_000
+"""The cluster's time at the start of every run, in seconds since 1970."""
+
+_Test = Callable[..., Awaitable[object]]
+
+
+class SeededRun:
+    def __init__(self, seed: int, *, is_verbose: bool, timeout: Span = "1h", **settings: Any) -> None:
+        self.report = ""
+        """The timeline up to the end of the test, without the cluster's shutdown."""
+        self._seed = seed
+        self._is_verbose = is_verbose
+        self._timeout = parse_positive_duration(timeout, "the timeout of kube_simulation")
+        self._settings = settings
+
+    def call(self, test: _Test, arguments: dict[str, Any]) -> None:
+        __tracebackhide__ = True
+        loop = VirtualTimeLoop()
+        run_on_loop(self._run_with_cluster(loop, test, arguments), loop)
+        if loop.thread_error is not None:
+            raise loop.thread_error
+
+    async def _run_with_cluster(self, loop: VirtualTimeLoop, test: _Test, arguments: dict[str, Any]) -> None:
+        __tracebackhide__ = True
+        timeline = loop.network.timeline
+        async with AsyncExitStack() as stack:
+            if self._settings or "kube_cluster" in arguments:
+                cluster = Cluster(seed=self._seed, clock=LoopClock(_START_TIME), **self._settings)
+                await stack.enter_async_context(cluster)
+                if "kube_cluster" in arguments:
+                    arguments = arguments | {"kube_cluster": cluster}
+            try:
+                await self._run_with_timeout(test, arguments)
+            finally:
+                timeline.record("the test ended")
+                self.report = timeline.format(is_complete=self._is_verbose)
+
+    async def _run_with_timeout(self, test: _Test, arguments: dict[str, Any]) -> None:
+        """A cluster always has timers, so without a limit a test that hangs would run forever."""
+        __tracebackhide__ = True
+        try:
+            async with asyncio.timeout(self._timeout) as limit:
+                await test(**arguments)
+        except TimeoutError as error:
+            if not limit.expired():
+                raise
+            trace = (error.__cause__ or error.__context__ or error).__traceback__
+        else:
+            trace = None
+        if limit.expired():
+            raise TimeoutError(
+                f"the test was still waiting after {self._timeout:g} s of virtual time. "
+                "If it needs longer, pass timeout= to kube_simulation"
+            ).with_traceback(trace)
