@@ -1,6 +1,7 @@
 """Runs one seed of a test with the marker ``kube_simulation``."""
 
 import asyncio
+import signal
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from typing import Any, Final
@@ -28,7 +29,14 @@ class SeededRun:
     def call(self, test: _Test, arguments: dict[str, Any]) -> None:
         __tracebackhide__ = True
         loop = VirtualTimeLoop()
-        run_on_loop(self._run_with_cluster(loop, test, arguments), loop)
+        handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+        try:
+            run_on_loop(self._run_with_cluster(loop, test, arguments), loop)
+        finally:
+            # Several uvicorn servers restore these in the wrong order, and Ctrl-C would no longer stop pytest.
+            for number, handler in handlers.items():
+                if signal.getsignal(number) != handler:
+                    signal.signal(number, handler)
         if loop.thread_error is not None:
             raise loop.thread_error
 

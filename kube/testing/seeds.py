@@ -137,7 +137,10 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if result.failed and result.when == "call" and _TIMELINE_STASH_KEY in item.stash:
         seed = _get_seed(item)
         join = subprocess.list2cmdline if sys.platform == "win32" else shlex.join
-        command = join(["pytest", item.config.cwd_relative_nodeid(item.nodeid), f"--kube-seed={seed}"])
+        name = item.nodeid.partition("::")[2]
+        folder = item.config.invocation_params.dir
+        path = item.path.relative_to(folder) if item.path.is_relative_to(folder) else item.path
+        command = join(["pytest", f"{path}::{name}", f"--kube-seed={seed}"])
         text = (
             f"{item.stash[_TIMELINE_STASH_KEY]}\n\nReplay it, and add -v for the whole timeline:\n  {command}"
         )

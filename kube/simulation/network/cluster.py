@@ -164,12 +164,15 @@ class ClusterNetwork(Router):
     # Router
 
     async def resolve(self, source: Host, name: str) -> list[str]:
-        await asyncio.sleep(LATENCY_SECONDS[0])
+        """A successful lookup takes no time. Otherwise, a run would depend on caches that expire on real time."""
         if denial := self._objects.explain_dns_denial(source):
             self._stack.timeline.record_failure(f"{source} -> {name}: the lookup hangs, because {denial}")
             await asyncio.sleep(_DNS_TIMEOUT_SECONDS)
             raise socket.gaierror(socket.EAI_AGAIN, denial)
         ips, alias = self._objects.look_up(name, source.namespace)
+        if not ips and not alias:
+            await asyncio.sleep(LATENCY_SECONDS[1])  # a Service that was just created arrives meanwhile
+            ips, alias = self._objects.look_up(name, source.namespace)
         if alias == TEST_HOST_NAME:
             return [self._stack.test_host.ip]
         if not ips:

@@ -116,8 +116,15 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         self._real_sockets.close()
 
     async def getaddrinfo(
-        self, host: Any, port: Any, *, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
-    ) -> Any:  # asyncio's signature
+        self,
+        host: Any,
+        port: Any,
+        *,
+        family: int = 0,
+        type: int = 0,  # noqa: A002  # asyncio's signature
+        proto: int = 0,
+        flags: int = 0,
+    ) -> Any:
         if family not in (socket.AF_UNSPEC, socket.AF_INET):
             raise socket.gaierror(socket.EAI_FAMILY, "the network of virtual time has only IPv4")
         if host is None:

@@ -59,7 +59,7 @@ class Process:
         self.sockets: dict[OwnedSocket, None] = {}
         self._timeline = timeline
         self._ended = ended
-        self._changed = asyncio.Event()
+        self._end_event = asyncio.Event()
         self._frozen_tasks: list[asyncio.Task[Any]] = []
         """Keeps the tasks from the garbage collector, which would run their ``finally`` blocks."""
         host.processes[self] = None
@@ -68,7 +68,7 @@ class Process:
         """Runs the container's main coroutine, and returns its result, or 137 if the process is killed.
         Cancellations are passed on to the coroutine.
         """
-        if self.has_ended:
+        if self._end_event.is_set():
             return _KILLED_EXIT_CODE
         self._timeline.record(f"{self.name} started")
         context = copy_context()
@@ -78,7 +78,7 @@ class Process:
         main.add_done_callback(lambda _: self._end("exited"))  # it may be cancelled before its first step
         while not self.has_ended:
             try:
-                await self._changed.wait()
+                await self._end_event.wait()
             except asyncio.CancelledError:
                 if not self.has_ended:
                     self._timeline.record(f"{self.name} got SIGTERM")
@@ -112,7 +112,7 @@ class Process:
         self._frozen_tasks = [task for task in others if find_process(task) is self]
         for task in self._frozen_tasks:
             task.cancel()  # it stays frozen, but gives up its place in the queues and locks that it waits for
-        self._changed.set()
+        self._end_event.set()
 
 
 def find_process(task: asyncio.Task[Any]) -> Process | None:

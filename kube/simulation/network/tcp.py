@@ -155,7 +155,7 @@ class ConnectedSocket(MemorySocket):
         self._peer = client or self
         self._peer._peer = self  # noqa: SLF001  # the same class
         self._is_server = client is not None
-        self._received = bytearray()
+        self._received: list[bytes] = []
         self._in_flight: deque[tuple[float, bytes | _Flag]] = deque()
         """The segments that were sent, with their times of arrival. A timer runs while there are any."""
         self._retransmissions = 0
@@ -179,8 +179,11 @@ class ConnectedSocket(MemorySocket):
 
     def recv(self, size: int) -> bytes:
         if self._received:
-            data = bytes(self._received[:size])
-            del self._received[:size]
+            data = b"".join(self._received)
+            self._received.clear()
+            if len(data) > size:
+                self._received.append(data[size:])
+                data = data[:size]
             self._peer.open_window(len(data))
             return data
         if not self.is_readable():
@@ -314,23 +317,25 @@ class ConnectedSocket(MemorySocket):
         self._deliver_at(now + wait)
 
     def receive_segment(self, segment: bytes | _Flag, reset_reason: str) -> None:
-        if segment is _Flag.RST:
-            error = errno.EPIPE if self._has_received_fin else errno.ECONNRESET
-            self._fail(error, f"reset, because {reset_reason}")
-        elif segment is _Flag.FIN:
-            self._has_received_fin = True
+        if not isinstance(segment, bytes):
+            if segment is _Flag.FIN:
+                self._has_received_fin = True
+            else:
+                error = errno.EPIPE if self._has_received_fin else errno.ECONNRESET
+                self._fail(error, f"reset, because {reset_reason}")
         elif self.is_closed or self._is_broken:
             if self._is_server and not self._is_broken:
                 self._path.report(f"data arrived after {self._close_reason}")
             self._is_broken = True
             self._transmit(_Flag.RST)
         else:
-            self._received += segment
+            self._received.append(segment)
             self._owes_reply = True
 
     def open_window(self, size: int) -> None:
         self._window += size
-        self.writer.schedule()
+        if self.writer.callback is not None:
+            self.writer.schedule()
 
 
 def _is_zero_linger(value: int | bytes) -> bool:

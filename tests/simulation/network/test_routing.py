@@ -1,0 +1,171 @@
+"""Names, Services, probes and NetworkPolicies on virtual time."""
+
+import asyncio
+import socket
+
+import pytest
+
+from kube.api.helpers.pods import is_pod_ready
+from tests.simulation.network.pods import add_pod, add_service, call, get_timeline, now, simulation, start_in
+
+pytestmark = simulation
+
+
+async def test_pods_listen_on_the_same_port_and_share_a_service(kube_cluster):
+    for name in ("web-a", "web-b", "client"):
+        await add_pod(kube_cluster, name)
+    await add_service(kube_cluster, "web")
+    for name in ("web", "WEB.default", "web.default.svc", "web.default.svc.cluster.local."):
+        assert {await start_in("client", call(name)) for _ in range(20)} == {"web-a", "web-b"}
+    assert await start_in("client", call("localhost", 8080)) == "client"
+    assert await call(*await kube_cluster.address("web", 80)) in {"web-a", "web-b"}
+
+
+async def test_a_short_name_resolves_only_in_its_namespace(kube_cluster):
+    await add_pod(kube_cluster, "db-0", hostname="db-0", subdomain="db")
+    await add_pod(kube_cluster, "client", namespace="kube-public")
+    await add_service(kube_cluster, "db", clusterIP="None")
+    assert await start_in("client", call("db-0.db.default", 8080)) == "db-0"
+    with pytest.raises(socket.gaierror, match="seen from namespace kube-public"):
+        await start_in("client", call("db", 8080))
+
+
+async def test_affinity_local_traffic_and_node_ports_follow_the_service(kube_cluster):
+    for node, name in enumerate(("web-a", "web-b", "client")):
+        await add_pod(kube_cluster, name, node)
+    await add_service(kube_cluster, "web", sessionAffinity="ClientIP")
+    assert len({await call("web") for _ in range(20)}) == 1
+    ports = [{"port": 80, "targetPort": "main", "nodePort": 30080}]
+    await add_service(
+        kube_cluster,
+        "near",
+        selector={"app": "web"},
+        internalTrafficPolicy="Local",
+        type="NodePort",
+        ports=ports,
+    )
+    assert {await start_in("web-b", call("near")) for _ in range(20)} == {"web-b"}
+    assert await start_in("client", call("near")) == "timeout"
+    node_ip = (await kube_cluster.client.get("pod/client")).status.host_ip
+    assert {await call(node_ip, 30080) for _ in range(20)} == {"web-a", "web-b"}
+
+
+async def test_a_pod_reaches_a_server_of_the_test(kube_cluster):
+    await add_pod(kube_cluster, "client")
+    await add_service(kube_cluster, "bank", type="ExternalName", externalName="host.test")
+    await asyncio.start_server(lambda _, writer: writer.write(b"bank\n") or writer.close(), "0.0.0.0", 80)
+    assert await start_in("client", call("bank")) == "bank"
+
+
+async def test_an_error_says_why_a_host_is_not_reached(kube_cluster):
+    web = await add_pod(kube_cluster, "web")
+    simulated = await add_pod(kube_cluster, "nginx", image="nginx")
+    await add_service(kube_cluster, "empty")
+    await start_in("web", asyncio.start_server(print, "127.0.0.1", 81))
+    for address, reason in {
+        ("empty", 80): "Service empty has no ready endpoints",
+        (web, 80): "web does not listen on port 80",
+        (web, 81): "web listens only on 127.0.0.1",
+        (simulated, 80): "nginx runs no program",
+        ("kubernetes", 443): "use pod.client",
+        ("outside.invalid", 80): "run a stand-in",
+        ("192.0.2.1", 80): "run a stand-in",
+    }.items():
+        with pytest.raises(OSError, match=reason):
+            await call(*address)
+        assert reason in get_timeline()
+
+
+async def test_each_node_applies_an_endpoint_change_after_its_own_delay(kube_cluster):
+    async def wait_until_refused():
+        try:
+            while await call("web") == "web":
+                pass
+        except ConnectionRefusedError:
+            return round(now() - start, 1)
+
+    await add_pod(kube_cluster, "web")
+    for node in range(3):
+        await add_pod(kube_cluster, f"client-{node}", node)
+    await add_service(kube_cluster, "web")
+    await kube_cluster.client.patch("pod/web", {"metadata": {"labels": {"app": "other"}}})
+    start = now()
+    delays = await asyncio.gather(*[start_in(f"client-{node}", wait_until_refused()) for node in range(3)])
+    assert len(set(delays)) > 1
+    assert all(0 < delay <= 1 for delay in delays)
+
+
+async def test_a_node_that_is_cut_from_the_api_keeps_its_old_rules(kube_cluster):
+    await add_pod(kube_cluster, "web-old")
+    await add_pod(kube_cluster, "client", 1)
+    await add_service(kube_cluster, "web")
+    node = list(kube_cluster.nodes)[1]
+    await kube_cluster.fail_node(node, "partition")
+    await kube_cluster.client.delete("pod/web-old")
+    await add_pod(kube_cluster, "web-new")
+    with pytest.raises(OSError, match="pod web-old is gone"):
+        await start_in("client", call("web"))
+    await kube_cluster.repair_node(node, "partition")
+    await asyncio.sleep(2)
+    assert await start_in("client", call("web")) == "web-new"
+
+
+async def add_policy(cluster, app, **spec):
+    spec["podSelector"] = {"matchLabels": {"app": app}}
+    await cluster.client.apply(
+        {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": "NetworkPolicy",
+            "metadata": {"name": app},
+            "spec": spec,
+        }
+    )
+    await asyncio.sleep(1)
+
+
+async def test_a_probe_needs_a_listener_and_passes_every_policy(kube_cluster):
+    await add_policy(kube_cluster, "web")
+    await add_pod(kube_cluster, "web", container={"readinessProbe": {"tcpSocket": {"port": 81}}})
+    await asyncio.sleep(30)
+    assert not is_pod_ready(await kube_cluster.client.get("pod/web"))
+    await start_in("web", asyncio.start_server(lambda _, writer: writer.close(), "0.0.0.0", 81))
+    await kube_cluster.client.wait_for("pod/web")
+
+
+async def test_an_ingress_policy_admits_only_its_peers_and_ports(kube_cluster):
+    web = await add_pod(kube_cluster, "web")
+    near = await add_pod(kube_cluster, "near")
+    await add_pod(kube_cluster, "far", 1, namespace="kube-public")
+    public = {"matchLabels": {"kubernetes.io/metadata.name": "kube-public"}}
+    for rules, expected in [
+        ([], ""),
+        ([{}], "near:8080 near:9090 far:8080 far:9090"),
+        ([{"from": [{"podSelector": {}}]}], "near:8080 near:9090"),
+        ([{"from": [{"namespaceSelector": public}], "ports": [{"port": "main"}]}], "far:8080"),
+        ([{"from": [{"ipBlock": {"cidr": "10.0.0.0/8", "except": [f"{near}/32"]}}]}], "far:8080 far:9090"),
+        ([{"ports": [{"port": 9000, "endPort": 9090}, {"protocol": "UDP"}]}], "near:9090 far:9090"),
+    ]:
+        await add_policy(kube_cluster, "web", ingress=rules)
+        allowed = [
+            f"{pod}:{port}"
+            for pod in ("near", "far")
+            for port in (8080, 9090)
+            if await start_in(pod, call(web, port)) == "web"
+        ]
+        assert allowed == expected.split(), rules
+    assert "NetworkPolicy web denies the ingress to port 8080 of web" in get_timeline()
+    await kube_cluster.client.delete("networkpolicy/web")
+    assert await call(web, 8080) == "web"
+
+
+async def test_an_egress_policy_applies_to_dns_and_to_the_endpoint_of_a_service(kube_cluster):
+    web = await add_pod(kube_cluster, "web")
+    await add_pod(kube_cluster, "client")
+    await add_service(kube_cluster, "web")
+    rules = [{"to": [{"podSelector": {"matchLabels": {"app": "web"}}}], "ports": [{"port": 8080}]}]
+    await add_policy(kube_cluster, "client", egress=rules)
+    assert await start_in("client", call(web, 9090)) == "timeout"
+    with pytest.raises(socket.gaierror, match="allow UDP port 53"):
+        await start_in("client", call("web"))
+    await add_policy(kube_cluster, "client", egress=[*rules, {"ports": [{"protocol": "UDP", "port": 53}]}])
+    assert await start_in("client", call("web")) == "web"

@@ -1,0 +1,123 @@
+"""The marker kube_simulation, as a user runs it."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.long
+
+ROLLOUT = '''
+import asyncio, aiohttp, pytest
+from aiohttp import web
+
+APP = """
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}},
+ template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "web:1"}]}}}}
+"""
+
+async def serve(pod):
+    async def handle(request):
+        await asyncio.sleep(0.1)
+        return web.Response(text=pod.name)
+
+    await asyncio.get_running_loop().create_server(web.Server(handle), "0.0.0.0", 80)
+    await asyncio.Event().wait()
+
+@pytest.mark.kube_simulation(seeds=1, nodes=3, programs={"web:*": serve}, manifests=APP)
+async def test_rollout(kube_cluster):
+    async def send(number):
+        for _ in range(20):
+            try:
+                answer = await (await session.post("http://web/")).text()
+            except aiohttp.ClientError:
+                answer = "lost"
+            log.append(f"{number} {asyncio.get_running_loop().time()} {answer}")
+
+    log = []
+    await kube_cluster.client.wait_for("deployment/web")
+    async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
+        for number in range(20):
+            group.create_task(send(number))
+        await asyncio.sleep(1.05)
+        await kube_cluster.client.apply(APP.replace("web:1", "web:2"))
+    print("requests:", *log)
+    assert not any("lost" in line for line in log)
+'''
+
+MISTAKES = """
+import asyncio, threading, pytest
+
+pytestmark = pytest.mark.kube_simulation(seeds=1)
+
+@pytest.fixture
+def needs_cluster(kube_cluster): ...
+
+@pytest.mark.kube_simulation(timeout="5m")
+async def test_hangs(kube_cluster):
+    await asyncio.Event().wait()
+
+async def test_fixture(needs_cluster): ...
+
+async def test_thread():
+    thread = threading.Thread(target=asyncio.get_running_loop().call_soon_threadsafe, args=[print])
+    thread.start()
+    thread.join()
+
+@pytest.mark.kube_simulation(seeds=[3, 5], nodes=2)
+class TestSettings:
+    async def test_arrive(self, kube_cluster, kube_seed):
+        assert kube_cluster.config.seed == kube_seed in (3, 5)
+        assert len(kube_cluster.nodes) == 2
+"""
+
+
+def run_pytest(folder, *arguments, hash_seed="1"):
+    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "HOME": str(folder)}
+    command = [sys.executable, "-m", "pytest", *arguments]
+    return subprocess.run(
+        command, cwd=folder, env=environment, capture_output=True, text=True, check=False
+    ).stdout
+
+
+def test_a_failure_prints_a_short_timeline_and_a_command_that_replays_it_exactly(tmp_path):
+    (tmp_path / "test_web.py").write_text(ROLLOUT)
+    output = run_pytest(tmp_path, "--kube-seeds=3")
+    assert "3 failed" in output
+    pattern = re.compile(
+        r"^requests: (.*?)\n.*?Timeline of seed (.*?)^  pytest (.*?)$", re.MULTILINE | re.DOTALL
+    )
+    runs = pattern.findall(output)
+    assert len({requests for requests, _, _ in runs}) == 3
+    _, timeline, arguments = runs[-1]
+    assert re.search(
+        r"! the test -> web:80 \(web-\S+\): web-\S+ closed the connection without a reply", timeline
+    )
+    assert "is terminating" in timeline
+    assert len(timeline.splitlines()) < 50
+    assert pattern.findall(run_pytest(tmp_path, *shlex.split(arguments), hash_seed="2")) == runs[-1:]
+
+
+@pytest.mark.parametrize("option", ["--asyncio-mode=auto", "-pno:asyncio"])
+def test_mistakes_fail_with_their_cause_with_and_without_pytest_asyncio(tmp_path, option):
+    (tmp_path / "test_mistakes.py").write_text(MISTAKES)
+    (tmp_path / "test_sync.py").write_text("import pytest\n@pytest.mark.kube_simulation\ndef test_it(): ...")
+    (tmp_path / "test_none.py").write_text(
+        "import pytest\n@pytest.mark.kube_simulation(seeds=0)\nasync def test_it(): ..."
+    )
+    output = run_pytest(tmp_path, option, "--continue-on-collection-errors")
+    for expected in (
+        "still waiting after 300 s of virtual time",
+        ">       await asyncio.Event().wait()",
+        "The fixture needs_cluster is async or uses kube_cluster",
+        "the clock can't wait for a thread",
+        "define it with async def",
+        "seeds must be a count of 1 or more",
+        "2 failed, 2 passed",
+    ):
+        assert expected in output
