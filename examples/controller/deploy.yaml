@@ -81,6 +81,6 @@ spec:
         readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
         securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
         # The caches hold all watched objects, so a large cluster needs more memory.
-        resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {cpu: 500m, memory: 128Mi}}
+        resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {cpu: 500m, memory: 256Mi}}
         # Webhook calls keep coming until every node has removed this pod from its Services.
         lifecycle: {preStop: {sleep: {seconds: 5}}}

@@ -8,19 +8,20 @@ async def test_a_cancelled_write_leaves_nothing(interrupt):
 
 import asyncio
 import inspect
-from functools import wraps
+from functools import partial, wraps
 from itertools import count
 
-from kube.simulation.loop import VirtualTimeLoop, run_on_loop
+from kube.simulation.loop import VirtualTimeLoop
 
 _TIMEOUT_SECONDS = 600
 
 
-class _InterruptingLoop(VirtualTimeLoop):
+class _Interrupting:
     def __init__(self, iteration):
         super().__init__()
         self._iteration = iteration
         self._planned = {}
+        self._iterations = 0
         self.interruption = None
 
     async def interrupt(self, operation, action=None):
@@ -35,7 +36,7 @@ class _InterruptingLoop(VirtualTimeLoop):
                 await result
 
         task = self.create_task(operation)
-        self._planned[self.turns + self._iteration] = task, act
+        self._planned[self._iterations + self._iteration] = task, act
         async with asyncio.timeout(_TIMEOUT_SECONDS):
             await asyncio.wait([task])
             await (self.interruption or act())
@@ -44,30 +45,46 @@ class _InterruptingLoop(VirtualTimeLoop):
         return task
 
     def _run_once(self):
-        task, act = self._planned.pop(self.turns, (None, None))
+        task, act = self._planned.pop(self._iterations, (None, None))
+        self._iterations += 1
         if task is not None and not task.done():
             self.interruption = self.create_task(act())
             self._due.rotate(1)  # ahead of the tasks that the previous iteration has woken
         super()._run_once()
 
 
-def at_each_iteration(test):
+class _VirtualLoop(_Interrupting, VirtualTimeLoop):
+    pass
+
+
+class _RealLoop(_Interrupting, asyncio.SelectorEventLoop):
+    _due = property(lambda self: self._ready)
+
+
+def at_each_real_iteration(test):
+    """For code that needs real sockets. Its iterations may differ from run to run."""
+    return at_each_iteration(test, _RealLoop)
+
+
+def at_each_iteration(test, loop_class=_VirtualLoop):
     """Repeats an async test, whose first argument is ``interrupt``. No run may leave a task or an unhandled error."""
 
     async def run_once(loop, fixtures):
         errors = []
         loop.set_exception_handler(lambda _, context: errors.append(context))
         await test(loop.interrupt, **fixtures)
-        await asyncio.sleep(1)
+        if others := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(others, timeout=5)
         assert not errors, errors
         assert asyncio.all_tasks() == {asyncio.current_task()}, asyncio.all_tasks()
 
     @wraps(test)
     def sweep(**fixtures):
         for iteration in count():
-            loop = _InterruptingLoop(iteration)
             try:
-                run_on_loop(run_once(loop, fixtures), loop)
+                with asyncio.Runner(loop_factory=partial(loop_class, iteration)) as runner:
+                    loop = runner.get_loop()
+                    runner.run(run_once(loop, fixtures))
             except BaseException as error:
                 error.add_note(f"The interruption came after {iteration} iterations.")
                 raise

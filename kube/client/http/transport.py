@@ -6,7 +6,7 @@ import os
 import re
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
@@ -272,15 +272,17 @@ class HTTPTransport:
         raise error
 
     async def _send(self, outgoing: HTTPRequest, watch_of: Request | None = None) -> "aiohttp.ClientResponse":
-        """Returns the response with its body unread. After a 401, retries once with a new credential from the
-        exec plugin.
-        """
+        """Returns the response with its body unread. After a 401, retries once if there is a new credential."""
         credential = await self._get_credential()
         response = await self._send_with_credential(credential, outgoing, watch_of)
         if response.status == 401 and self._plugin is not None and credential is not None:
-            response.release()
             self._plugin.invalidate(credential)
-            response = await self._send_with_credential(await self._get_credential(), outgoing, watch_of)
+            with ExitStack() as refused:
+                refused.callback(response.release)
+                if (renewed := await self._get_credential()) is credential:
+                    refused.pop_all()
+                    return response
+            response = await self._send_with_credential(renewed, outgoing, watch_of)
         return response
 
     async def _send_with_credential(

@@ -110,7 +110,8 @@ async def test_no_valid_request_fails_between_installation_and_removal(printed_r
     story = Story(client, tmp_path)
     rules = {each["kind"]: {"rules": each["rules"]} for each in printed_roles}
     assert len(rules) == len(printed_roles) == 2
-    manifests = yaml.safe_load_all((EXAMPLE / "deploy.yaml").read_text())
+    # The manifests leave more room than kubebuilder's limit, which has to be enough for a small cluster.
+    manifests = yaml.safe_load_all((EXAMPLE / "deploy.yaml").read_text().replace("256Mi", "128Mi"))
     installed = await client.apply([each | rules.get(each["kind"], {}) for each in manifests])
     pair = serving_certificate(HOST)
     (tmp_path / "ca.crt").write_text(pair.authority)
