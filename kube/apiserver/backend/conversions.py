@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
+from kube.apimachinery.errors import generic_server_response
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
@@ -57,20 +58,26 @@ class WebhookConversions:
         added: list[Key] = []
         try:
             while True:
+                revision = self._registry.revision
                 try:
                     return await offload(work)
                 except _ConversionNeededError as missing:
+                    if self._registry.revision != revision and not self._is_served(missing.key[0]):
+                        continue
                     self._known[missing.key] = await self._convert_via_webhook(ctx, *missing.key)
                     added.append(missing.key)
         finally:
             for key in added:
                 self._known.pop(key, None)
 
+    def _is_served(self, api_version: str) -> bool:
+        return self._registry.table.by_api_version(api_version, self._kind) is not None
+
     async def _convert_via_webhook(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
         table = self._registry.table
         source, resource = (table.by_api_version(version, self._kind) for version in (given, wanted))
-        assert source is not None
-        assert resource is not None
+        if source is None or resource is None:  # the request's own version is no longer served
+            raise generic_server_response(404, "")
         obj = source.objects.decode(data)
         bare = obj.metadata
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
