@@ -10,12 +10,11 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from kube.apimachinery.errors import generic_server_response
+from kube.api.resources import Resource, Subresource
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.store import find_store
 from kube.base.concurrency.offload import offload
 
 T = TypeVar("T")
@@ -35,10 +34,19 @@ class WebhookConversions:
     and is rerun once the result is cached.
     """
 
-    def __init__(self, registry: Registry, kind: str) -> None:
+    def __init__(self, registry: Registry, body: Resource | Subresource) -> None:
         self._registry = registry
-        self._kind = kind
+        self._group_kind = body.api_version.rpartition("/")[0], body.kind
         self._known: dict[Key, JsonTree] = {}
+        self._versions: dict[str, tuple[Resource, Any]] = {}
+        """Each version with its handler. A running request still needs one that its CRD has stopped serving."""
+        if body.objects.is_converted_by_webhook:
+            self._remember_served_versions()
+
+    def _remember_served_versions(self) -> None:
+        for each in self._registry.table:
+            if (each.group, each.kind) == self._group_kind:
+                self._versions[each.api_version] = each, self._registry.find_handlers(each).rest
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
         """Returns the cached result of a webhook conversion.
@@ -58,30 +66,23 @@ class WebhookConversions:
         added: list[Key] = []
         try:
             while True:
-                revision = self._registry.revision
                 try:
                     return await offload(work)
                 except _ConversionNeededError as missing:
-                    if self._registry.revision != revision and not self._is_served(missing.key[0]):
-                        continue
                     self._known[missing.key] = await self._convert_via_webhook(ctx, *missing.key)
                     added.append(missing.key)
         finally:
             for key in added:
                 self._known.pop(key, None)
 
-    def _is_served(self, api_version: str) -> bool:
-        return self._registry.table.by_api_version(api_version, self._kind) is not None
-
     async def _convert_via_webhook(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
-        table = self._registry.table
-        source, resource = (table.by_api_version(version, self._kind) for version in (given, wanted))
-        if source is None or resource is None:  # the request's own version is no longer served
-            raise generic_server_response(404, "")
+        if not {given, wanted} <= self._versions.keys():
+            self._remember_served_versions()
+        source, _ = self._versions[given]
+        resource, store = self._versions[wanted]
         obj = source.objects.decode(data)
         bare = obj.metadata
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
-        storage: Any = find_store(self._registry, resource).storage  # a VersionConvertingStorage
-        converted = await storage.converted(replace(obj, metadata=named))
+        converted = await store.storage.converted(replace(obj, metadata=named))  # a VersionConvertingStorage
         meta = replace(converted.metadata, name=bare.name, namespace=bare.namespace)
         return resource.objects.to_json_tree(replace(converted, metadata=meta))

@@ -73,8 +73,7 @@ class _KindVersionConverter:
                 found = self._own.handler_for_unserved_version(api_version)
             else:
                 found = resource.objects
-            if not found.is_converted_by_webhook:  # the CRD may change while a webhook is called
-                self._objects[api_version] = found
+            self._objects[api_version] = found
         return found
 
     def schema_for(self, api_version: str) -> SchemaNode:

@@ -92,6 +92,7 @@ class ServedResourceContext:
         self.reader = cast("_Reader", self.rest)
         """The same handler. It has the methods of the verbs that ``require_supported_verb`` accepts."""
         self.objects = self.body.objects
+        self._conversions = WebhookConversions(self._registry, self.body)
         self._served = {
             verb for verb in self.verbs if hasattr(self.rest, HANDLER_METHOD_BY_VERB.get(verb, verb))
         }
@@ -101,10 +102,6 @@ class ServedResourceContext:
     @cached_property
     def _selectors(self) -> SelectorCompiler:
         return SelectorCompiler(self.resource, self._stored)
-
-    @cached_property
-    def _conversions(self) -> WebhookConversions:
-        return WebhookConversions(self._registry, self.body.kind)
 
     @cached_property
     def _field_manager(self) -> ManagedFieldsTracker | None:

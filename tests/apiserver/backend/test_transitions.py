@@ -25,7 +25,7 @@ def fields(api_version: str = "v1", kind: str = "Pod", subresource: str = "statu
     table = build_builtin_resource_table()
     row = table.by_api_version(api_version, kind)
     assert row is not None
-    return ManagedFieldsTracker(table, row, row, subresource, WebhookConversions(Registry(table), kind))
+    return ManagedFieldsTracker(table, row, row, subresource, WebhookConversions(Registry(table), row))
 
 
 def status(chance: random.Random, number: int, now: int) -> v.PodStatus:
