@@ -136,6 +136,8 @@ class ApiRequestInterceptor:
     def __init__(self) -> None:
         self.requests = RequestLog()
         self.watches: dict[InterceptedWatch, None] = {}
+        self.pod_traffic: Any = None
+        """The ``testbench.faults.Traffic`` of a cluster that runs programs on virtual time."""
         self.faults: FaultInjector | None = None
         """The fault injector, or None while no faults are configured."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []

@@ -1,9 +1,10 @@
 """Connects the programs of pods to their cluster: to its Services, its volumes and its API server."""
 
+import asyncio
 from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from msgspec.structs import replace
 
@@ -15,7 +16,6 @@ from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import NODE_NAME, service_account_user
 from kube.apiserver.authentication.service_account_tokens import POD_NAME, POD_UID
-from kube.base.clock import LoopClock, get_underlying_clock
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.cluster.api import ClusterApiServer
@@ -52,13 +52,16 @@ class ClusterPrograms:
             system.clock,
             api.get_url_and_ca,
             partial(PodProgram, connect=self._create_pod_client),
-            network=self._create_network(),
+            network=self._create_network(nodes),
             directories=PodDirectories(config.nodes_dir),
         )
 
-    def _create_network(self) -> PodNetwork:
-        if isinstance(get_underlying_clock(self._system.clock), LoopClock):
-            return PodNetwork()
+    def _create_network(self, nodes: Mapping[str, KubeletNode]) -> PodNetwork:
+        # The virtual-time loop has its own network, in a layer that this one can't import.
+        if create := getattr(asyncio.get_running_loop(), "create_pod_network", None):
+            network = create(self._system, self._api.reader, nodes)
+            self._api.loopback.interceptor.pod_traffic = network.faults
+            return cast("PodNetwork", network)
         return LoopbackServiceNetwork(self._system, self._api.reader, self.real_nodes, lambda: self._api.url)
 
     async def resolve_address(self, name: str, port: int) -> Address:

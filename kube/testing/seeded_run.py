@@ -18,12 +18,15 @@ _Test = Callable[..., Awaitable[object]]
 
 
 class SeededRun:
-    def __init__(self, seed: int, *, is_verbose: bool, timeout: Span = "1h", **settings: Any) -> None:
+    def __init__(
+        self, seed: int, *, is_verbose: bool, timeout: Span = "1h", start_delay: Span = 1.0, **settings: Any
+    ) -> None:
         self.report = ""
         """The timeline up to the end of the test, without the cluster's shutdown."""
         self._seed = seed
         self._is_verbose = is_verbose
         self._timeout = parse_positive_duration(timeout, "the timeout of kube_simulation")
+        self._start_delay = parse_positive_duration(start_delay, "start_delay", is_jump=True)
         self._settings = settings
 
     def call(self, test: _Test, arguments: dict[str, Any]) -> None:
@@ -42,6 +45,7 @@ class SeededRun:
 
     async def _run_with_cluster(self, loop: VirtualTimeLoop, test: _Test, arguments: dict[str, Any]) -> None:
         __tracebackhide__ = True
+        loop.network.max_start_delay = self._start_delay
         timeline = loop.network.timeline
         async with AsyncExitStack() as stack:
             if self._settings or "kube_cluster" in arguments:

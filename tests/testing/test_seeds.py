@@ -29,7 +29,7 @@ async def serve(pod):
     await asyncio.get_running_loop().create_server(web.Server(handle), "0.0.0.0", 80)
     await asyncio.Event().wait()
 
-@pytest.mark.kube_simulation(seeds=1, nodes=3, programs={"web:*": serve}, manifests=APP)
+@pytest.mark.kube_simulation(seeds=1, start_delay=0, nodes=3, programs={"web:*": serve}, manifests=APP)
 async def test_rollout(kube_cluster):
     async def send(number):
         for _ in range(20):

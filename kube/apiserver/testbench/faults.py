@@ -94,17 +94,12 @@ class Faults:
     """
 
     def __init__(
-        self,
-        interceptor: ApiRequestInterceptor,
-        table: Callable[[], ResourceTable],
-        clock: Clock,
-        traffic: Callable[[], Traffic | None] = lambda: None,
+        self, interceptor: ApiRequestInterceptor, table: Callable[[], ResourceTable], clock: Clock
     ) -> None:
         self._clock = clock
         self._interceptor = interceptor
         self._table = table
         self._rules: dict[int, Rule] = {}
-        self._traffic = traffic
         self._traffic_rules: dict[int, tuple[Rule, Traffic]] = {}
         self._ids = count(1)
 
@@ -163,7 +158,7 @@ class Faults:
             self._remove_traffic_rule(id_)
 
     def _add_traffic_rule(self, spec: RuleSpec, first: str, second: str | None) -> Rule:
-        traffic = self._traffic()
+        traffic: Traffic | None = self._interceptor.pod_traffic
         if traffic is None:
             raise RuntimeError(
                 "faults between pods need a running cluster with programs on virtual time: "

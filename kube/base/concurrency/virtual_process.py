@@ -6,6 +6,7 @@ the rest of the cluster must therefore run outside of it, or it could stop while
 
 import asyncio
 from collections.abc import Awaitable
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any, Final, TypeVar
 
@@ -18,10 +19,11 @@ CURRENT_PROCESS: Final[ContextVar[Any]] = ContextVar("kube_process", default=Non
 async def run_outside_process(work: Awaitable[T]) -> T:
     """Completes ``work`` even if the current container is killed meanwhile. In that case it does not return."""
     process = CURRENT_PROCESS.get()
-    CURRENT_PROCESS.set(None)
+    token = CURRENT_PROCESS.set(None)
     try:
         return await work
     finally:
-        CURRENT_PROCESS.set(process)
-        if process.has_ended:
-            await asyncio.sleep(0)  # the loop does not resume this task
+        with suppress(ValueError):  # another task is closing this coroutine
+            CURRENT_PROCESS.reset(token)
+            if process.has_ended:
+                await asyncio.sleep(0)  # the loop does not resume this task

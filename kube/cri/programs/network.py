@@ -1,5 +1,6 @@
 """The network of pods whose programs run on the host."""
 
+import asyncio
 import re
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -7,7 +8,7 @@ from typing import NamedTuple
 from kube.api.types.core_v1 import Pod, Service
 from kube.api.validation.checks import parse_ip
 from kube.cri.programs.ports import LOOPBACK, PortPool
-from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
+from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, VirtualProcess
 
 Address = tuple[str, int]
 
@@ -41,6 +42,20 @@ class PodNetwork:
                 del self._pods_by_ip[ip]
         while pod.host_ports:
             self._ports.release(pod.host_ports.popitem()[1])
+
+    def cut_power(self, pod_uid: str) -> None:
+        """Called when a pod's node loses power, before its programs are killed."""
+
+    def create_process(self, pod: ProgramPod, container: str) -> VirtualProcess | None:  # noqa: ARG002  # for subclasses
+        return None
+
+    async def dial_from_node(
+        self,
+        pod_uid: str,  # noqa: ARG002  # for subclasses
+        address: Address,
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Connects a probe or a hook to an address that ``find_backend`` has returned."""
+        return await asyncio.open_connection(*address)
 
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:
         """Implements ``PodProgram.port``. Raises OSError."""

@@ -103,6 +103,7 @@ class HostProgramRunner:
             if not isinstance(get_underlying_clock(self._clock), LoopClock):
                 self._watchdog.watch_directories(self.directories.temporary)
             if rule.run is not None:
+                program.virtual_process = self.network.create_process(pod, container.name)
                 work = self._run_coroutine(rule.run, context, program)
             else:
                 assert context.launch is not None
@@ -191,8 +192,10 @@ class HostProgramRunner:
     async def _run_coroutine(
         self, run: PodFunction, context: ContainerContext, program: ContainerProcessOrTask
     ) -> None:
+        main = partial(run_to_exit_code, run, self._wrap_context(context), context.write_log)
+        process = program.virtual_process
         try:
-            program.exit_code = await run_to_exit_code(run, self._wrap_context(context), context.write_log)
+            program.exit_code = await (main() if process is None else process.run(main, program.log))
         except asyncio.CancelledError:
             if not program.is_stopping:
                 context.write_log("the coroutine's task was cancelled, but not by the kubelet", "stderr")

@@ -27,6 +27,14 @@ class IncomingConnection(Protocol):
     def drain_and_close(self) -> None: ...
 
 
+class VirtualProcess(Protocol):
+    """The tasks and sockets of a container on virtual time, where a kill can stop them without any cleanup."""
+
+    async def run(self, function: Callable[[], Awaitable[int]], log: HostProgramContainerLog) -> int: ...
+
+    def kill(self) -> None: ...
+
+
 class ContainerProcessOrTask:
     """The process or coroutine that runs for one container. ``exit_code`` is None while it runs."""
 
@@ -39,6 +47,7 @@ class ContainerProcessOrTask:
         self.task: asyncio.Task[None]
         self.pid = 0
         """The program's PID and process group ID, or 0 for a coroutine."""
+        self.virtual_process: VirtualProcess | None = None
         self.requested_ports: set[int] = set()
         """The pod's ports for which this program was given a host port."""
         self.connections: dict[IncomingConnection, None] = {}
@@ -86,6 +95,8 @@ class ContainerProcessOrTask:
         if self.pid:
             with suppress(OSError):
                 kill_group(self.pid)
+        elif self.virtual_process is not None:
+            self.virtual_process.kill()
         else:
             self.task.cancel()
             if not self._tasks.closed:
@@ -96,7 +107,7 @@ class ContainerProcessOrTask:
         self.terminate()
         if await wait_for_task(self.task, seconds):
             return
-        if self.pid:
+        if self.pid or self.virtual_process is not None:
             self.kill()
             await wait_for_task(self.task, _KILL_SECONDS)
         else:

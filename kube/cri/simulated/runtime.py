@@ -114,6 +114,9 @@ class SimulatedRuntime:
     def simulate_power_loss(self) -> None:
         """Drops all pods and containers without emitting events, to simulate a power loss."""
         self._processes.listener = None
+        if self._programs is not None:
+            for uid in self._pods:
+                self._programs.network.cut_power(uid)
         for container in self._containers.values():
             self._processes.mark_exited(container)
         if self._programs is not None:
@@ -457,7 +460,9 @@ class SimulatedRuntime:
         self, pod_uid: str, _host: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connects a probe or a hook to the pod. Its ``host`` is ignored, so that pods can't reach other servers."""
-        return await asyncio.open_connection(*await self.port_address(pod_uid, port))
+        address = await self.port_address(pod_uid, port)
+        assert self._programs is not None
+        return await self._programs.network.dial_from_node(pod_uid, address)
 
     def get_container(self, container_id: str) -> SimulatedContainer:
         """Returns a container by ID. Raises NotFoundError."""

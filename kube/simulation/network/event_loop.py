@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
-    from kube.simulation.network import cluster, stack
+    from kube.simulation.network import pods, stack
     from kube.simulation.network.hosts import Process
     from kube.simulation.network.tcp import ConnectedSocket
 
     _SocketTransport = Any
 else:
-    cluster = LazyModule("kube.simulation.network.cluster")
+    pods = LazyModule("kube.simulation.network.pods")
     stack = LazyModule("kube.simulation.network.stack")
     _SocketTransport = selector_events._SelectorSocketTransport  # noqa: SLF001  # an event loop creates transports
 
@@ -104,9 +104,9 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         """A real socket that never becomes readable, because it has no address."""
         return self._real_sockets.enter_context(socket.socket(type=socket.SOCK_DGRAM))
 
-    def create_cluster_network(self, *arguments: Any) -> "cluster.ClusterNetwork":
+    def create_pod_network(self, *arguments: Any) -> "pods.VirtualPodNetwork":
         """Called by a ``Cluster`` with programs, which is in a lower layer and can't import this package."""
-        return cluster.ClusterNetwork(self.network, *arguments)
+        return pods.VirtualPodNetwork(self.network, *arguments)
 
     def create_future(self) -> asyncio.Future[Any]:
         return _Future(loop=self) if self._has_network else asyncio.Future(loop=self)

@@ -6,11 +6,14 @@ import itertools
 import sys
 from collections.abc import Awaitable, Callable
 from contextvars import Context, copy_context
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network.timeline import Timeline
+
+if TYPE_CHECKING:
+    from kube.cri.streaming import ContainerLog
 
 Address = tuple[str, int]
 
@@ -30,7 +33,6 @@ class Host:
         self.node = node
         self.uid = uid
         self.has_power = True
-        self.processes: dict[Process, None] = {}
         self._ports = itertools.cycle(_EPHEMERAL_PORTS)
 
     def __str__(self) -> str:
@@ -51,7 +53,9 @@ class Process:
     ``except`` and ``finally`` blocks would run.
     """
 
-    def __init__(self, host: Host, name: str, timeline: Timeline, ended: list["Process"]) -> None:
+    def __init__(
+        self, host: Host, name: str, timeline: Timeline, ended: list["Process"], start_delay: float
+    ) -> None:
         """The process adds itself to ``ended`` when it ends."""
         self.host = host
         self.name = name
@@ -59,22 +63,21 @@ class Process:
         self.sockets: dict[OwnedSocket, None] = {}
         self._timeline = timeline
         self._ended = ended
+        self._start_delay = start_delay
         self._end_event = asyncio.Event()
         self._frozen_tasks: list[asyncio.Task[Any]] = []
         """Keeps the tasks from the garbage collector, which would run their ``finally`` blocks."""
-        host.processes[self] = None
 
-    async def run(self, function: Callable[[], Awaitable[object]]) -> object:
-        """Runs the container's main coroutine, and returns its result, or 137 if the process is killed.
+    async def run(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
+        """Runs the container's main coroutine, and returns its exit code.
         Cancellations are passed on to the coroutine.
         """
         if self._end_event.is_set():
             return _KILLED_EXIT_CODE
-        self._timeline.record(f"{self.name} started")
         context = copy_context()
         context.run(CURRENT_PROCESS.set, self)
         owner = TaskOwner(self.name, on_error=lambda *_: None)
-        main = context.run(owner.start, self._run_until_exit(function), name="main")
+        main = context.run(owner.start, self._run_until_exit(function, log), name="main")
         main.add_done_callback(lambda _: self._end("exited"))  # it may be cancelled before its first step
         while not self.has_ended:
             try:
@@ -85,12 +88,16 @@ class Process:
                     main.cancel()
         return main.result() if main.done() else _KILLED_EXIT_CODE
 
-    async def _run_until_exit(self, function: Callable[[], Awaitable[object]]) -> object:
+    async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
         try:
-            return await function()
-        except Exception as error:
-            self._timeline.record_failure(f"{self.name} raised {error!r}")
-            raise
+            if self._start_delay:
+                await asyncio.sleep(self._start_delay)
+            self._timeline.record(f"{self.name} began to run its code")
+            if code := await function():
+                lines = log.available_line_range()
+                last = log.read_line(lines[-1]).text.decode(errors="replace").strip() if lines else "no log"
+                self._timeline.record_failure(f"{self.name} failed with exit code {code}: {last}")
+            return code
         finally:
             self._end("exited")
 
@@ -103,7 +110,6 @@ class Process:
             return
         self.has_ended = True
         self._ended.append(self)
-        del self.host.processes[self]
         if self.host.has_power:
             self._timeline.record(f"{self.name} {how}")
         for each in tuple(self.sockets):

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from kube.actors.network.service_routes import ServiceRoutes
 from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminating
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
@@ -16,12 +17,9 @@ from kube.cri.network.policy_rules import (
     compile_network_policy,
     to_network_policy_pod_info,
 )
-from kube.dns.index import ClusterDNSIndex
-from kube.dns.zone import Zone
 from kube.simulation.network.hosts import Host
 from kube.simulation.network.timeline import Timeline
 
-DOMAIN: Final = "cluster.local"
 _DNS_POD: Final = NetworkPolicyPodInfo(
     "kube-system", {"k8s-app": "kube-dns"}, ("10.96.0.10",), (("UDP", "dns", 53),)
 )
@@ -30,7 +28,7 @@ _DNS_POD: Final = NetworkPolicyPodInfo(
 
 class ClusterObjects:
     def __init__(self, timeline: Timeline) -> None:
-        self.dns = ClusterDNSIndex()
+        self.names = ServiceRoutes()
         self.pods: dict[str, Pod] = {}
         """The pods by UID."""
         self.nodes: dict[str, Node] = {}
@@ -41,14 +39,13 @@ class ClusterObjects:
         """The name of the last Service that had each cluster IP."""
         self.handlers: dict[type[Any], Callable[[Any, Any], None]] = {
             Service: self._on_service_changed,
-            EndpointSlice: self.dns.endpoint_slice_changed,
+            EndpointSlice: self.names.on_endpoint_slice_changed,
             Namespace: self._on_namespace_changed,
             NetworkPolicy: self._on_policy_changed,
             Node: self._on_node_changed,
             Pod: self._on_pod_changed,
         }
         self._timeline = timeline
-        self._zone = Zone(self.dns, DOMAIN)
         self._namespace_labels: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
 
@@ -57,16 +54,10 @@ class ClusterObjects:
 
     def look_up(self, name: str, namespace: str) -> tuple[list[str], str]:
         """Resolves a name with a pod's search domains. Returns its addresses, or the outside name that it points to."""
-        suffixes = (
-            ("",)
-            if name.endswith(".")
-            else (f".{namespace}.svc.{DOMAIN}", f".svc.{DOMAIN}", f".{DOMAIN}", "")
-        )
-        for suffix in suffixes:
-            answer = self._zone.answer(name.removesuffix(".") + suffix, "A")
-            if answer is not None and (answer.records or answer.alias):
-                return [str(record.data[0]) for record in answer.records], answer.alias
-        return [], ""
+        qualified = self.names.qualify_name(name, namespace)
+        if qualified is None:
+            return [], name
+        return self.names.resolve(qualified), self.names.find_external_name(qualified)
 
     def explain_denial(self, source: Host, target: Host, port: int) -> str:
         """Returns why NetworkPolicies deny a TCP connection, or "" if they allow it."""
@@ -109,12 +100,12 @@ class ClusterObjects:
     # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.
 
     def _on_service_changed(self, old: Service | None, new: Service | None) -> None:
-        self.dns.on_service_changed(old, new)
+        self.names.on_service_changed(old, new)
         if new is not None:
             self.service_ips[new.spec.cluster_ip] = new.metadata.name
 
     def _on_namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
-        self.dns.on_namespace_changed(old, new)
+        self.names.index.on_namespace_changed(old, new)
         if old is not None:
             del self._namespace_labels[old.metadata.name]
         if new is not None:

@@ -13,7 +13,7 @@ from kube.simulation.network.hosts import Address
 from kube.simulation.network.tcp import PacketLostError, build_os_error
 
 
-class ServiceRoutes:
+class NodeRoutes:
     def __init__(self, node: str, zone: str, rng: random.Random) -> None:
         self.tracker = ChangeTracker(IPV4, node, zone)
         self._rng = rng

@@ -89,6 +89,8 @@ class NetworkStack:
         self.sockets: dict[int, MemorySocket] = {}
         self.timeline = Timeline(loop.time)
         self.test_host = Host("the test", _TEST_HOST_IP)
+        self.max_start_delay = 0.0
+        """The most seconds from the start of a container until its code runs, as an interpreter needs to load it."""
         self.clusters: list[Router] = []
         """The routers of the running clusters."""
         self.routers: dict[Host, Router] = {}
@@ -102,8 +104,8 @@ class NetworkStack:
     def allocate_descriptor(self) -> int:
         return next(self._descriptors)
 
-    def create_process(self, host: Host, name: str) -> Process:
-        return Process(host, name, self.timeline, self._ended_processes)
+    def create_process(self, host: Host, name: str, start_delay: float = 0.0) -> Process:
+        return Process(host, name, self.timeline, self._ended_processes, start_delay)
 
     def _get_caller(self) -> Process:
         process: Process = CURRENT_PROCESS.get() or self._test_process

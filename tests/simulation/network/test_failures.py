@@ -57,7 +57,8 @@ async def test_a_container_that_dies_during_an_api_call_blocks_no_one_else(kube_
 
     async def write_forever():
         for number in itertools.count():
-            returned.append(await client.patch("configmap/shared", {"data": {"n": str(number)}}))
+            await client.patch("configmap/shared", {"data": {"n": str(number)}})
+            returned.append(number)
 
     await client.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: shared}}")
     node = next(iter(kube_cluster.nodes))

@@ -1,4 +1,4 @@
-"""Connects the pods of a cluster on virtual time: each is a host, and each node has its own Service rules."""
+"""Routes the connections of a cluster on virtual time. Each node applies the changes of Services after a delay."""
 
 import asyncio
 import errno
@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.api.helpers.pods import is_pod_active
 from kube.api.types.core_v1 import Service
@@ -17,13 +18,11 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.shared_informer import SharedInformer
 from kube.client.typed import TypedClient
-from kube.cri.interface import PodSandboxConfig
-from kube.cri.probes import Streams
 from kube.kubelet.simulated.unreachable import UnreachableKubelet
 from kube.simulation.network.faults import TrafficFaults
-from kube.simulation.network.hosts import Address, Host, Process
-from kube.simulation.network.objects import DOMAIN, ClusterObjects
-from kube.simulation.network.routes import ServiceRoutes
+from kube.simulation.network.hosts import Address, Host
+from kube.simulation.network.objects import ClusterObjects
+from kube.simulation.network.routes import NodeRoutes
 from kube.simulation.network.stack import OUTSIDE_ADVICE, TEST_HOST_NAME, HostGoneError, NetworkStack, Router
 from kube.simulation.network.tcp import PacketLostError, build_os_error
 
@@ -31,15 +30,15 @@ LATENCY_SECONDS: Final = (0.0005, 0.0025)
 """The range of a connection's latency in each direction."""
 SYNC_DELAY_SECONDS: Final = (0.05, 1.0)
 """The range of the time until a node applies a change. kube-proxy syncs at most once per second by default."""
+_WATCH_SECONDS: Final = 0.002
+"""A wait after which the informers have seen what was written before it."""
 _DNS_TIMEOUT_SECONDS: Final = 10.0
 """glibc makes two attempts of five seconds."""
 _TEST: Final = ""
 """The node name of the test's own host."""
 
 
-class ClusterNetwork(Router):
-    """Implements ``kube.cri.programs.virtual_network.VirtualNetwork``."""
-
+class ClusterRouter(Router):
     def __init__(
         self,
         stack: NetworkStack,
@@ -61,11 +60,10 @@ class ClusterNetwork(Router):
             )
             for kind in self._objects.handlers
         }
-        self._hosts_by_uid: dict[str, Host] = {}
         self._hosts_by_ip = {stack.test_host.ip: stack.test_host}
-        self._current_routes = ServiceRoutes(_TEST, "", rng)
+        self._current_routes = NodeRoutes(_TEST, "", rng)
         """The rules without any delay."""
-        self._routes = {_TEST: ServiceRoutes(_TEST, "", rng)}
+        self._routes = {_TEST: NodeRoutes(_TEST, "", rng)}
         """The rules of the test's host, and of each node that has run a program."""
         self._syncing: set[str] = set()
 
@@ -76,48 +74,38 @@ class ClusterNetwork(Router):
             self._tasks.start(informer.run(), name=kind.__name__)
 
     async def aclose(self) -> None:
-        for uid in tuple(self._hosts_by_uid):
-            self.remove_pod(uid)
         self._stack.clusters.remove(self)
         await self._tasks.aclose()
 
-    # Pods
+    def add_host(self, host: Host) -> None:
+        self._hosts_by_ip[host.ip] = host
+        self._stack.routers[host] = self
+        self._ensure_routes(host.node)
 
-    def create_process(self, pod: PodSandboxConfig, container: str, node: str, ip: str) -> Process:
-        host = self._hosts_by_uid.get(pod.uid)
-        if host is None:
-            host = Host(pod.name, ip, namespace=pod.namespace, node=node, uid=pod.uid)
-            self._hosts_by_uid[pod.uid] = self._hosts_by_ip[ip] = host
-            self._stack.routers[host] = self
-            self._ensure_routes(node)
-        return self._stack.create_process(host, f"container {container} of {host}")
+    def remove_host(self, host: Host) -> None:
+        del self._stack.routers[host]
+        if self._hosts_by_ip.get(host.ip) is host:
+            del self._hosts_by_ip[host.ip]
 
-    def remove_pod(self, uid: str) -> None:
-        if host := self._hosts_by_uid.pop(uid, None):
-            for process in tuple(host.processes):
-                process.kill()
-            del self._stack.routers[host]
-            if self._hosts_by_ip.get(host.ip) is host:
-                del self._hosts_by_ip[host.ip]
-
-    def power_off(self, node: str) -> None:
-        hosts = [host for host in self._hosts_by_uid.values() if host.node == node]
-        self._stack.timeline.record(f"node {node} lost power")
-        for host in hosts:
-            host.has_power = False
-            self.remove_pod(host.uid)
-
-    async def dial_from_node(self, uid: str, port: int) -> Streams:
-        host = self._hosts_by_uid.get(uid)
-        if host is None:
-            raise build_os_error(errno.ECONNREFUSED)
-        return await asyncio.open_connection(sock=self._stack.connect_from_node(host, (host.ip, port)))
+    async def check_address(self, name: str, port: int) -> None:
+        """Raises LookupError if the cluster has no such Service or port."""
+        await asyncio.sleep(_WATCH_SECONDS)
+        names = self._objects.names
+        if name in self._hosts_by_ip or name in self._objects.service_ips:
+            return
+        qualified = names.qualify_name(name, "default")
+        if qualified is None:
+            raise LookupError(
+                f"{name} is not a name in the cluster: pass SERVICE, SERVICE.NAMESPACE or POD.SERVICE"
+            )
+        if error := names.find_route(qualified, port).error:
+            raise LookupError(error)
 
     # Service rules
 
     def _ensure_routes(self, node: str) -> None:
         if node not in self._routes:
-            routes = self._routes[node] = ServiceRoutes(node, self._objects.get_zone(node), self._rng)
+            routes = self._routes[node] = NodeRoutes(node, self._objects.get_zone(node), self._rng)
             for kind in (Service, EndpointSlice):
                 for each in self._informers[kind].lister.list():
                     routes.track_change(None, each)
@@ -169,25 +157,24 @@ class ClusterNetwork(Router):
             self._stack.timeline.record_failure(f"{source} -> {name}: the lookup hangs, because {denial}")
             await asyncio.sleep(_DNS_TIMEOUT_SECONDS)
             raise socket.gaierror(socket.EAI_AGAIN, denial)
-        ips, alias = self._objects.look_up(name, source.namespace)
-        if not ips and not alias:
-            await asyncio.sleep(LATENCY_SECONDS[1])  # a Service that was just created arrives meanwhile
-            ips, alias = self._objects.look_up(name, source.namespace)
-        if alias == TEST_HOST_NAME:
-            return [self._stack.test_host.ip]
+        ips, outside_name = self._objects.look_up(name, source.namespace)
         if not ips:
-            problem = f"no Service or ready pod has the name {alias or name}, seen from namespace {source.namespace}"
-            is_in_cluster = any(
-                (source.namespace, part) in self._objects.dns.services for part in name.split(".")[1:2]
+            await asyncio.sleep(_WATCH_SECONDS)
+            ips, outside_name = self._objects.look_up(name, source.namespace)
+        if outside_name == TEST_HOST_NAME:
+            return [self._stack.test_host.ip]
+        if outside_name:
+            raise socket.gaierror(
+                socket.EAI_NONAME, f"{outside_name} is not a name in the cluster. {OUTSIDE_ADVICE}"
             )
-            if alias or ("." in name and not is_in_cluster):
-                problem += f". {OUTSIDE_ADVICE}"
+        if not ips:
+            problem = f"no Service or ready pod has the name {name}, seen from namespace {source.namespace}"
             raise socket.gaierror(socket.EAI_NONAME, problem)
         self._rng.shuffle(ips)  # as CoreDNS's loadbalance plugin does
         return ips
 
     def find_name(self, ip: str) -> str:
-        names = self._objects.dns.reverse_lookup(ip)
+        names = self._objects.names.index.reverse_lookup(ip)
         return f"{names[0]}.svc.{DOMAIN}" if names else ip
 
     def translate(self, source: Host, address: Address) -> Address:

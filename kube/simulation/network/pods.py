@@ -1,0 +1,81 @@
+"""Puts the pods of a cluster on the in-memory network, where their addresses and ports are those of a container."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from kube.actors.node.machine import KubeletNode
+from kube.actors.runtime.system import ActorSystem
+from kube.api.types.core_v1 import Pod, Service
+from kube.client.typed import TypedClient
+from kube.cri.probes import Streams
+from kube.cri.programs.network import Backend, PodNetwork
+from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
+from kube.simulation.network.hosts import Address, Host, Process
+from kube.simulation.network.router import ClusterRouter
+from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
+
+
+class VirtualPodNetwork(PodNetwork):
+    host = ANY_ADDRESS
+
+    def __init__(
+        self, stack: NetworkStack, system: ActorSystem, client: TypedClient, nodes: Mapping[str, KubeletNode]
+    ) -> None:
+        super().__init__()
+        self._stack = stack
+        self._rng = system.rng.fork("network")
+        self._hosts: dict[str, Host] = {}
+        """The host of each pod, by UID."""
+        self._router = ClusterRouter(stack, client, nodes, system.clock, self._rng)
+        self._router.start()
+        self.faults = self._router.faults
+
+    def add_pod(self, pod: ProgramPod) -> None:
+        assert pod.spec is not None  # virtual time has only simulated nodes
+        ip = min(pod.ips, key=lambda each: ":" in each, default="")
+        host = Host(
+            pod.spec.metadata.name, ip, namespace=pod.namespace, node=pod.spec.spec.node_name, uid=pod.uid
+        )
+        self._hosts[pod.uid] = host
+        self._router.add_host(host)
+
+    def remove_pod(self, pod: ProgramPod) -> None:
+        self._router.remove_host(self._hosts.pop(pod.uid))
+
+    def cut_power(self, pod_uid: str) -> None:
+        if host := self._hosts.get(pod_uid):
+            host.has_power = False
+            self._stack.timeline.record(f"node {host.node} lost power, and with it pod {host}")
+
+    def create_process(self, pod: ProgramPod, container: str) -> Process:
+        host = self._hosts[pod.uid]
+        delay = self._rng.uniform(0, self._stack.max_start_delay)
+        return self._stack.create_process(host, f"container {container} of {host}", delay)
+
+    def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:  # noqa: ARG002  # required by the interface
+        return port
+
+    async def find_backend(self, pod: ProgramPod, port: int) -> Backend:
+        return Backend((self._hosts[pod.uid].ip, port), None)
+
+    async def dial_from_node(self, pod_uid: str, address: Address) -> Streams:
+        return await asyncio.open_connection(
+            sock=self._stack.connect_from_node(self._hosts[pod_uid], address)
+        )
+
+    async def resolve_address(self, pod: ProgramPod | None, name: str, port: int) -> Address:
+        if pod is None:
+            await self._router.check_address(name, port)
+        return name, port
+
+    def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:  # noqa: ARG002  # required by the interface
+        return service.spec.cluster_ip, port
+
+    async def list_unsupported(self, pod: Pod) -> Sequence[str]:
+        if ":" in self._hosts[pod.metadata.uid].ip:
+            return ("the network of virtual time has no IPv6",)
+        return ()
+
+    async def aclose(self) -> None:
+        await self._router.aclose()
+        await super().aclose()
