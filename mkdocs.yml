@@ -52,6 +52,7 @@ nav:
   - Writing webhooks: docs/guides/writing-webhooks.md
   - examples/cronjob/README.md
   - examples/controller/README.md
+  - Testing services: docs/guides/testing-services.md
   - Testing webhooks: docs/guides/testing-webhooks.md
   - Scripted pods: docs/guides/scripted-pods.md
   - kube shake: docs/guides/shake.md

@@ -84,7 +84,7 @@ class Process:
                 await self._end_event.wait()
             except asyncio.CancelledError:
                 if not self.has_ended:
-                    self._timeline.record(f"{self.name} got SIGTERM")
+                    self._timeline.record(f"{self.name} got SIGTERM", self.host.name)
                     main.cancel()
         return main.result() if main.done() else _KILLED_EXIT_CODE
 
@@ -92,7 +92,7 @@ class Process:
         try:
             if self._start_delay:
                 await asyncio.sleep(self._start_delay)
-            self._timeline.record(f"{self.name} began to run its code")
+            self._timeline.record(f"{self.name} began to run its code", self.host.name)
             if code := await function():
                 lines = log.available_line_range()
                 last = log.read_line(lines[-1]).text.decode(errors="replace").strip() if lines else "no log"
@@ -111,7 +111,7 @@ class Process:
         self.has_ended = True
         self._ended.append(self)
         if self.host.has_power:
-            self._timeline.record(f"{self.name} {how}")
+            self._timeline.record(f"{self.name} {how}", self.host.name)
         for each in tuple(self.sockets):
             each.close_with_process(is_killed=is_killed)
         others = asyncio.all_tasks() - {asyncio.current_task()}

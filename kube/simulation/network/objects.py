@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from kube.actors.network.service_routes import ServiceRoutes
 from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
-from kube.api.helpers.pods import is_pod_ready, is_pod_terminating
+from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
@@ -138,11 +138,12 @@ class ClusterObjects:
             self.pod_ips[new.status.pod_ip] = new.metadata.name, new.spec.node_name
         if old is not None and _describe_state(old) != _describe_state(new):
             self._timeline.record(
-                f"pod {new.metadata.name} on {new.spec.node_name or 'no node'} is {_describe_state(new)}"
+                f"pod {new.metadata.name} on {new.spec.node_name or 'no node'} is {_describe_state(new)}",
+                new.metadata.name,
             )
 
 
 def _describe_state(pod: Pod) -> str:
-    if is_pod_terminating(pod):
+    if pod.metadata.deletion_timestamp is not None:
         return "terminating"
     return "ready" if is_pod_ready(pod) else "not ready"

@@ -134,7 +134,7 @@ class ClusterRouter(Router):
             if not self._is_down(node):
                 pod, _ = self._objects.pod_ips.get(address[0], address)
                 self._stack.timeline.record(
-                    f"{node or 'the test'} stops routing Service {name.service} to {pod}"
+                    f"{node or 'the test'} stops routing Service {name.service} to {pod}", pod
                 )
 
     def _is_down(self, node: str) -> bool:

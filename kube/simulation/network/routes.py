@@ -17,6 +17,7 @@ class NodeRoutes:
     def __init__(self, node: str, zone: str, rng: random.Random) -> None:
         self.tracker = ChangeTracker(IPV4, node, zone)
         self._rng = rng
+        self._used: set[ServicePortName] = set()
         self._balancers: dict[ServicePortName, EndpointBalancer] = {}
         self._servers: dict[Address, tuple[ServicePortName, VirtualServer]] = {}
         """The Service port at each address. The IP of a node port is ""."""
@@ -29,7 +30,7 @@ class NodeRoutes:
             self.tracker.endpoint_slice_changed(old, new)
 
     def sync(self) -> list[tuple[ServicePortName, Address]]:
-        """Applies the changes. Returns the endpoints that were removed from Services that still exist."""
+        """Applies the changes. Returns the endpoints that were removed from Services that this node has used."""
         changes = self.tracker.pop_changes()
         before = dict(self._servers.values()) if changes else {}
         removed = []
@@ -41,7 +42,7 @@ class NodeRoutes:
             if server is None or name.protocol != "TCP":
                 self._balancers.pop(name, None)
                 continue
-            if name in before:
+            if name in before and name in self._used:
                 removed += [(name, each) for each in before[name].cluster if each not in server.cluster]
             port = server.port
             self._balancers.setdefault(
@@ -61,6 +62,7 @@ class NodeRoutes:
         if address not in self._servers:
             return None
         name, server = self._servers[address]
+        self._used.add(name)
         if not server.has_endpoints:
             raise build_os_error(errno.ECONNREFUSED, f"Service {name.service} has no ready endpoints")
         frontend = build_frontends(server, ("",)).get(("TCP", *address))

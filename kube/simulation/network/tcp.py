@@ -165,7 +165,8 @@ class ConnectedSocket(MemorySocket):
         self._is_broken = False
         self._error = 0
         """The error that the next call raises, like SO_ERROR."""
-        self._owes_reply = False
+        self._is_reply_pending = False
+        """Whether the last data that this end has seen came from the client."""
         self._close_reason = f"{process.host} had closed the connection"
 
     def getpeername(self) -> Address:
@@ -204,7 +205,7 @@ class ConnectedSocket(MemorySocket):
             raise BlockingIOError
         segment = bytes(data[: self._window])[: self._window]  # a view's items may be wider than a byte
         self._window -= len(segment)
-        self._owes_reply = False
+        self._is_reply_pending = not self._is_server
         self._transmit(segment)
         return len(segment)
 
@@ -230,8 +231,9 @@ class ConnectedSocket(MemorySocket):
         elif _is_zero_linger(self.getsockopt(socket.SOL_SOCKET, socket.SO_LINGER)):
             self.reset(f"{host} aborted the connection")
         elif not self._is_finished:
-            if self._is_server and self._owes_reply and not self._has_received_fin:
-                self._path.report(f"{host} closed the connection without a reply")
+            if self._is_reply_pending and not self._has_received_fin:
+                when = "without a reply" if self._is_server else "before it got a reply"
+                self._path.report(f"{host} closed the connection {when}")
             self.shutdown(socket.SHUT_WR)
         super().close()
 
@@ -240,7 +242,7 @@ class ConnectedSocket(MemorySocket):
         if not host.has_power:
             self._is_broken = True
             self._close_reason = f"node {host.node} has restarted"
-            if self._is_server and self._owes_reply:
+            if self._is_server and self._is_reply_pending:
                 self._path.report(f"no reply will come, because node {host.node} is down")
         elif is_killed:
             self.reset(f"{self.process.name} was killed")
@@ -330,7 +332,7 @@ class ConnectedSocket(MemorySocket):
             self._transmit(_Flag.RST)
         else:
             self._received.append(segment)
-            self._owes_reply = True
+            self._is_reply_pending = self._is_server
 
     def open_window(self, size: int) -> None:
         self._window += size

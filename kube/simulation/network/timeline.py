@@ -7,8 +7,8 @@ from typing import Final
 
 _MAX_ENTRIES: Final = 10_000
 _FAILURES_SHOWN: Final = 5
-_ENTRIES_BEFORE_FAILURE: Final = 5
-_LAST_ENTRIES: Final = 8
+_ENTRIES_BEFORE_FAILURE: Final = 4
+_LAST_ENTRIES: Final = 6
 
 
 @dataclass(slots=True)
@@ -16,6 +16,8 @@ class Entry:
     time: float
     text: str
     is_failure: bool
+    pod: str = ""
+    """The pod that the entry is about, if it is about only one."""
     count: int = 1
 
     def __str__(self) -> str:
@@ -29,8 +31,8 @@ class Timeline:
         self._now = now
         self.entries: deque[Entry] = deque(maxlen=_MAX_ENTRIES)
 
-    def record(self, text: str) -> None:
-        self.entries.append(Entry(self._now(), text, is_failure=False))
+    def record(self, text: str, pod: str = "") -> None:
+        self.entries.append(Entry(self._now(), text, is_failure=False, pod=pod))
 
     def record_failure(self, text: str) -> None:
         """Records a failure. If nothing but failures has happened since an equal one, that one is counted again."""
@@ -43,16 +45,18 @@ class Timeline:
         self.entries.append(Entry(self._now(), text, is_failure=True))
 
     def format(self, *, is_complete: bool = False) -> str:
-        """Returns the first and the last few failures with the entries before each, and the end of the run."""
+        """Returns the first and the last few failures with what led up to each, and the end of the run."""
         entries = list(self.entries)
         failures = [index for index, entry in enumerate(entries) if entry.is_failure]
         shown = set(range(0 if is_complete else len(entries) - _LAST_ENTRIES, len(entries)))
         for index in failures[:1] + failures[1 - _FAILURES_SHOWN :]:
-            shown.update(range(index - _ENTRIES_BEFORE_FAILURE, index + 1))
-        lines = []
-        for index, entry in enumerate(entries):
-            if index in shown:
-                lines.append(str(entry))
-            elif index + 1 in shown:
-                lines.append(f"{'...':>10}")
+            related = [
+                earlier
+                for earlier, entry in enumerate(entries[:index])
+                if not entry.is_failure and entry.pod in entries[index].text
+            ]
+            shown.update([*related[-_ENTRIES_BEFORE_FAILURE:], index])
+        lines = [str(entry) for index, entry in enumerate(entries) if index in shown]
+        if len(lines) < len(entries):
+            lines.append(f"({len(lines)} of {len(entries)} entries)")
         return "\n".join(lines)

@@ -103,7 +103,7 @@ MISTAKES = {
     ),
     "no preStop": ((r"lifecycle: .*", ""), roll_out, "requests failed", "is gone"),
     "no timeout": (("total=TIMEOUT_SECONDS", ""), kill_a_node_of_the_api, "requests failed", "is down"),
-    "retried write": ((" PRIMARY KEY", ""), slow_down_the_database, "other orders", "delay of 0.6 s"),
+    "retried write": ((" PRIMARY KEY", ""), slow_down_the_database, "other orders", "before it got a reply"),
 }
 
 
