@@ -188,15 +188,19 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
                 )
 
     def run_until_complete(self, future: Any) -> Any:
+        errors: list[BaseException] = []
         try:
-            return super().run_until_complete(future)
-        except Exception as error:
-            if self.thread_error is not None:
-                error.add_note(f"Before this error, {self.thread_error}")
-            raise
-        finally:
-            if self._ended_processes and not self.is_running():
-                super().run_until_complete(self._unwind_frozen_tasks())
+            result = super().run_until_complete(future)
+        except BaseException as error:  # noqa: BLE001  # raised below, or it would be the context of every error in between
+            errors.append(error)
+        if self._ended_processes and not self.is_running():
+            self._minute = (self.turns, self._now)
+            super().run_until_complete(self._unwind_frozen_tasks())
+        if not errors:
+            return result
+        if self.thread_error is not None:
+            errors[0].add_note(f"Before this error, {self.thread_error}")
+        raise errors.pop()
 
     async def _unwind_frozen_tasks(self) -> None:
         """Lets the tasks of ended containers clean up, now that the run is over. Python can't discard a coroutine
