@@ -134,7 +134,7 @@ def _get_seed(item: Any) -> int:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
-    if result.failed and result.when == "call" and _TIMELINE_STASH_KEY in item.stash:
+    if result.failed and result.when == "call" and item.stash.get(_TIMELINE_STASH_KEY, ""):
         seed = _get_seed(item)
         join = subprocess.list2cmdline if sys.platform == "win32" else shlex.join
         name = item.nodeid.partition("::")[2]

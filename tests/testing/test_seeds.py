@@ -41,6 +41,7 @@ async def test_rollout(kube_cluster):
 
     log = []
     await kube_cluster.client.wait_for("deployment/web")
+    await kube_cluster.address("web", 80)
     async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
         for number in range(20):
             group.create_task(send(number))

@@ -32,6 +32,8 @@ SYNC_DELAY_SECONDS: Final = (0.05, 1.0)
 """The range of the time until a node applies a change. kube-proxy syncs at most once per second by default."""
 _WATCH_SECONDS: Final = 0.002
 """A wait after which the informers have seen what was written before it."""
+_ENDPOINTS_SECONDS: Final = 2.0
+"""The EndpointSlice controller can take a second to list a ready pod."""
 _DNS_TIMEOUT_SECONDS: Final = 10.0
 """glibc makes two attempts of five seconds."""
 _TEST: Final = ""
@@ -88,7 +90,7 @@ class ClusterRouter(Router):
             del self._hosts_by_ip[host.ip]
 
     async def check_address(self, name: str, port: int) -> None:
-        """Raises LookupError if the cluster has no such Service or port."""
+        """Gives a Service time to get its endpoints. Raises LookupError if there is no such Service or port."""
         await asyncio.sleep(_WATCH_SECONDS)
         names = self._objects.names
         if name in self._hosts_by_ip or name in self._objects.service_ips:
@@ -98,6 +100,8 @@ class ClusterRouter(Router):
             raise LookupError(
                 f"{name} is not a name in the cluster: pass SERVICE, SERVICE.NAMESPACE or POD.SERVICE"
             )
+        if not names.find_route(qualified, port).endpoints:
+            await asyncio.sleep(_ENDPOINTS_SECONDS)
         if error := names.find_route(qualified, port).error:
             raise LookupError(error)
 

@@ -19,6 +19,8 @@ async def test_pods_listen_on_the_same_port_and_share_a_service(kube_cluster):
         assert {await start_in("client", call(name)) for _ in range(20)} == {"web-a", "web-b"}
     assert await start_in("client", call("localhost", 8080)) == "client"
     assert await call(*await kube_cluster.address("web", 80)) in {"web-a", "web-b"}
+    with pytest.raises(LookupError, match="no TCP port 81"):
+        await kube_cluster.address("web", 81)
 
 
 async def test_a_short_name_resolves_only_in_its_namespace(kube_cluster):
