@@ -73,6 +73,7 @@ async def roll_out(kube_cluster):
 
 
 async def kill_a_node_of_the_api(kube_cluster):
+    await kube_cluster.client.scale("deployment/api", 4)  # so that some node runs only the API
     async with place_orders(kube_cluster):
         apps = {}
         for pod in await kube_cluster.client.list("pods"):
