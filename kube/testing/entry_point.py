@@ -23,7 +23,7 @@ def _find_other_module_named_kube() -> Path | None:
 
 
 _OTHER = _find_other_module_named_kube()
-pytest_plugins = ["kube.testing.plugin", "kube.testing.seeds"] if _OTHER is None else []
+pytest_plugins = ["kube.testing.plugin", "kube.testing.simulation_marker"] if _OTHER is None else []
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
