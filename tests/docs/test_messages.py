@@ -24,13 +24,14 @@ spec: {containers: [{name: web, image: web, resources: {requests: {cpu: "CPU", m
 
 def test_all_output_outside_of_console_blocks_has_a_test() -> None:
     """tests/tracing checks the trace, tests/actors/runtime the actors' output, tests/shake the finding, and
-    tests/testing the failed wait. The others are diagrams.
+    tests/testing the failed wait and the timeline. The others are diagrams.
     """
     pages = [each.name for each in DOCUMENTS for block in blocks(each) if block.language == "text"]
     assert pages == [
         "actors.md",
         *["scheduler.md"] * 3,
         "shake.md",
+        "testing-services.md",
         "tracing.md",
         "networking.md",
         "testing-operators.md",

@@ -8,6 +8,9 @@ import sys
 
 import pytest
 
+from tests.docs.test_documents import blocks
+from tests.e2e.harness import REPOSITORY
+
 pytestmark = pytest.mark.long
 
 ROLLOUT = '''
@@ -102,6 +105,18 @@ def test_a_failure_prints_a_short_timeline_and_a_command_that_replays_it_exactly
     assert "is terminating" in timeline
     assert len(timeline.splitlines()) < 50
     assert pattern.findall(run_pytest(tmp_path, *shlex.split(arguments), hash_seed="2")) == runs[-1:]
+
+
+def test_the_readme_without_its_pre_stop_hook_fails_as_the_guide_shows(tmp_path):
+    def mask(text):
+        return re.sub(r"web-[\w-]+|[\d.]+", "_", text)
+
+    example = next(each.text for each in blocks(REPOSITORY / "README.md") if "kube_simulation" in each.text)
+    (tmp_path / "test_web.py").write_text(re.sub(r".*preStop.*\n", "", example))
+    output = mask(run_pytest(tmp_path, "--maxfail=3"))
+    guide = blocks(REPOSITORY / "docs/guides/testing-services.md")
+    for line in next(each.text for each in guide if each.language == "text").splitlines():
+        assert mask(line) in output
 
 
 @pytest.mark.parametrize("option", ["--asyncio-mode=auto", "-pno:asyncio"])
