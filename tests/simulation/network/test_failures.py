@@ -77,6 +77,19 @@ async def test_a_container_that_dies_during_an_api_call_blocks_no_one_else(kube_
 
 
 @simulation
+async def test_the_api_server_completes_the_request_of_a_killed_container(kube_cluster):
+    client = kube_cluster.client
+    await add_pod(kube_cluster, "web")
+    with kube_cluster.faults.delay(5, verb="create", resource="configmaps"):
+        start_in(
+            "web", client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "sent"}})
+        )
+        await asyncio.sleep(1)
+    await kube_cluster.kill_node(next(iter(kube_cluster.nodes)))
+    await client.wait_for("configmap/sent")
+
+
+@simulation
 async def test_peers_get_eof_from_an_exit_and_a_reset_from_a_kill(kube_cluster):
     exiting = await asyncio.open_connection(await add_pod(kube_cluster, "a"), 8080)
     killed = await asyncio.open_connection(await add_pod(kube_cluster, "b", container=STUBBORN), 8080)
