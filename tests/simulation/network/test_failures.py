@@ -57,7 +57,8 @@ async def test_a_container_that_dies_during_an_api_call_blocks_no_one_else(kube_
 
     async def write_forever():
         for number in itertools.count():
-            returned.append(await client.patch("configmap/shared", {"data": {"n": str(number)}}))
+            await client.patch("configmap/shared", {"data": {"n": str(number)}})
+            returned.append(number)
 
     await client.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: shared}}")
     node = next(iter(kube_cluster.nodes))
@@ -73,6 +74,19 @@ async def test_a_container_that_dies_during_an_api_call_blocks_no_one_else(kube_
         await asyncio.sleep(30)
         assert len(returned) == count
     assert returned
+
+
+@simulation
+async def test_the_api_server_completes_the_request_of_a_killed_container(kube_cluster):
+    client = kube_cluster.client
+    await add_pod(kube_cluster, "web")
+    with kube_cluster.faults.delay(5, verb="create", resource="configmaps"):
+        start_in(
+            "web", client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "sent"}})
+        )
+        await asyncio.sleep(1)
+    await kube_cluster.kill_node(next(iter(kube_cluster.nodes)))
+    await client.wait_for("configmap/sent")
 
 
 @simulation

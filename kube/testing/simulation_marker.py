@@ -31,7 +31,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', **settings): run an async test on virtual time, once for "
+        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', start_delay=1, **settings): run an async test on virtual time, once for "
         "each seed. Its fixture kube_cluster is a Cluster with these settings",
     )
 
@@ -134,7 +134,7 @@ def _get_seed(item: Any) -> int:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
-    if result.failed and result.when == "call" and _TIMELINE_STASH_KEY in item.stash:
+    if result.failed and result.when == "call" and item.stash.get(_TIMELINE_STASH_KEY, ""):
         seed = _get_seed(item)
         join = subprocess.list2cmdline if sys.platform == "win32" else shlex.join
         name = item.nodeid.partition("::")[2]
