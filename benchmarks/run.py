@@ -27,7 +27,7 @@ from benchmarks.apiserver.target import (
 from benchmarks.harness import BenchmarkError, Parser, Report, amount, count
 from benchmarks.processes import HAS_PROC, megabytes
 from benchmarks.results import GENERATOR_CHART, SERVER_CHART
-from benchmarks.workload import rows
+from benchmarks.workload import effects, rows
 from benchmarks.workload.plan import SHIPPED, Plan
 from benchmarks.workload.preparation import NEW_CRD_SECONDS, Preparation, removing_cluster_objects
 from benchmarks.workload.runner import Run
@@ -71,11 +71,27 @@ def add_options(parser: Parser) -> None:
         metavar="TIME",
     )
     parser.runs(3)
+    parser.add_argument(
+        "--allow",
+        type=_effects,
+        action="extend",
+        default=[],
+        metavar="EFFECTS",
+        help=f"effects on others that you accept, separated by commas: {', '.join(effects.EFFECTS)}",
+    )
     add_kubeconfig_options(parser)
     own = parser.add_argument_group("the `kube up` that is started without --kubeconfig").add_argument
     own("--up", metavar="OPTIONS", help="its options, in quotes, as in --up '--replicas 1'")
     own("--nodes", type=count, metavar="N", help="its simulated nodes [enough for all pods]")
     own("--profile", metavar="FILE", help="write its cProfile statistics to this file")
+
+
+def _effects(text: str) -> list[str]:
+    names = [each.strip() for each in text.split(",")]
+    for name in names:
+        if name not in effects.EFFECTS:
+            raise ArgumentTypeError(f"{name!r} is not one of {', '.join(effects.EFFECTS)}")
+    return names
 
 
 def _rate(text: str) -> float:
@@ -101,6 +117,16 @@ def run(report: Report, options: Namespace) -> None:
             options.file, count=options.count, until=options.until, rate=options.rate, timeout=options.timeout
         )
         _describe(report, plan, options)
+        harms = [
+            (f"{each.reference} {path}".strip(), harm)
+            for sources in (plan.setup, *plan.sources.values())
+            for each in sources
+            if not each.is_custom
+            for path, harm in effects.find_harms(each.tree, effects.KINDS.get(each.kind, effects.UNKNOWN))
+            if harm != effects.NEIGHBORS
+        ]
+        if options.kubeconfig and (refusal := effects.describe_refusal(harms, options.allow)):
+            raise BenchmarkError(refusal)
         endpoint = borrow_endpoint(options, report, own_flags=("up", "nodes", "profile"))
         for number in report.runs(options.runs):
             with ExitStack() as stack:

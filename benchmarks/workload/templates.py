@@ -6,6 +6,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any
 
+from benchmarks.workload.effects import CONFINED_KINDS, confine
 from kube.apimachinery.config_files import ConfigFileError, Path
 from kube.simulation.scenario.inputs.references import find_pod_labels_and_selectors, rewrite_references
 
@@ -59,6 +60,8 @@ def build_setup_tree(source: Source, namespaces: set[str], *, is_namespaced: boo
     given = tree.get("metadata") or {}
     metadata = {key: given[key] for key in ("labels", "annotations", "finalizers") if given.get(key)}
     tree["metadata"] = metadata | {"name": source.name}
+    if source.kind in CONFINED_KINDS:
+        confine(tree, {RUN_LABEL: RUN}, RUN)
     if not is_namespaced:
         tree["metadata"].setdefault("labels", {})[RUN_LABEL] = RUN
     if source.kind != "Node":
