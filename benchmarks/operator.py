@@ -20,10 +20,10 @@ from benchmarks.loops import run_as_kube_up
 from benchmarks.processes import directory, megabytes, processor_seconds, require_linux
 from benchmarks.results import percentile
 from kube import ApiError, Cluster, Informer
+from kube.api.readiness import parse_goal
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
-from kube.client.wait import has_condition
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
 from kube.shake.tap import OPERATOR
@@ -62,7 +62,7 @@ def add_options(parser: Parser) -> None:
     parser.option(
         "--until",
         "Ready",
-        "a condition, a phase, or a field as in status.state=done",
+        "a condition, a phase, a field as in status.state=done, or a value of kubectl wait --for",
         type=str,
         metavar="WHAT",
     )
@@ -86,7 +86,7 @@ def run(report: Report, options: Namespace) -> None:
         for _ in report.runs(options.runs):
             with directory() as folder:
                 run_as_kube_up(measure(report, options, objects[0], folder))
-    except (ApiError, LookupError, OSError, ShakeSetupError) as error:
+    except (ApiError, LookupError, OSError, ValueError, ShakeSetupError) as error:
         raise BenchmarkError(str(error)) from None
 
 
@@ -103,17 +103,10 @@ def manifests_in(path: Path, report: Report) -> Path:
 
 
 def readiness(until: str) -> Callable[[Any], bool]:
-    path, is_field, wanted = until.partition("=")
-    if not is_field:
-        return has_condition(until)
-
-    def holds(obj: Any) -> bool:
-        value = as_tree(obj)
-        for key in path.strip(".").split("."):
-            value = value.get(key) if isinstance(value, Mapping) else None
-        return wanted == (value if isinstance(value, str) else msgspec.json.encode(value).decode())
-
-    return holds
+    try:
+        return parse_goal(until).is_met
+    except ValueError as error:
+        raise BenchmarkError(f"--until: {error}") from None
 
 
 def as_tree(obj: Any) -> Any:

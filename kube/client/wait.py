@@ -5,12 +5,13 @@ Modelled on client-go's ``UntilWithSync`` and ``RetryWatcher``, and on ``kubectl
 
 import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Mapping
 from contextlib import aclosing, nullcontext
 from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.readiness import has_condition as has_condition  # noqa: PLC0414  # earlier releases had it here
 from kube.api.resources import Resource
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError
@@ -172,54 +173,5 @@ def build_deleted_predicate(uid: str) -> Callable[[Any], bool]:
             return True
         uid = uid or obj.metadata.uid
         return bool(obj.metadata.uid != uid)
-
-    return predicate
-
-
-def _iter_conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
-    """Yields the type, status and observed generation (0 if unknown) of each condition."""
-    status = getattr(obj, "status", None)
-    if isinstance(status, dict):  # a custom resource
-        generation = status.get("observedGeneration", 0)
-        conditions = status.get("conditions")
-        for condition in conditions if isinstance(conditions, list) else ():
-            if isinstance(condition, dict):
-                observed = condition.get("observedGeneration", 0) or generation
-                yield str(condition.get("type", "")), condition.get("status", ""), _parse_generation(observed)
-    else:
-        generation = getattr(status, "observed_generation", 0)
-        for condition in getattr(status, "conditions", ()):
-            observed = getattr(condition, "observed_generation", 0) or generation
-            yield condition.type, condition.status, observed
-
-
-def _parse_generation(generation: object) -> int:
-    """Returns the generation as an int, or 0. Some operators report it as a string, or as a hash that cannot
-    be compared.
-    """
-    return int(str(generation)) if str(generation).isdecimal() else 0
-
-
-def _get_phase(obj: Any) -> str:
-    return getattr(getattr(obj, "status", None), "phase", None) or ""
-
-
-def phase_and_condition_types(obj: Any) -> Iterator[str]:
-    """Returns the object's phase and condition types, which are the names that ``has_condition`` accepts."""
-    return filter(None, (_get_phase(obj), *(kind for kind, _, _ in _iter_conditions(obj))))
-
-
-def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
-    """Returns a predicate like ``kubectl wait --for=condition=NAME=VALUE``. A condition that refers to an
-    older generation of the object does not count. For built-in kinds, ``name`` may also be a phase such as
-    Running or Bound.
-    """
-    wanted = name.lower()
-
-    def predicate(obj: Any) -> bool:
-        for kind, status, observed in _iter_conditions(obj):
-            if kind.lower() == wanted and status == value:
-                return not observed or observed >= obj.metadata.generation
-        return bool(wanted) and value == "True" and _get_phase(obj).lower() == wanted
 
     return predicate

@@ -1,34 +1,13 @@
 """The conditions that ``Client.wait_for`` supports, and the hint shown when a wait times out."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from difflib import get_close_matches
-from typing import Any, Final
+from typing import Any
 
+from kube.api import readiness
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.client.classes import codec
 from kube.client.errors import ClassMismatchError
-from kube.client.wait import has_condition, phase_and_condition_types
-
-_UNSUPPORTED_SYNTAX_HINTS: Final = {
-    "delete": "use wait_for_deletion",
-    "jsonpath": "pass a function, as in lambda found: found.status.ready_replicas == 3",
-}
-_UPDATED_REPLICAS_FIELDS: Final = {
-    "Deployment": "updated_replicas",
-    "StatefulSet": "updated_replicas",
-    "ReplicaSet": "replicas",
-    "ReplicationController": "replicas",
-}
-"""Maps each workload kind to the status field that counts pods with the current template."""
-_READY_CONDITIONS: Final[Mapping[str, str]] = {
-    "APIService": "Available",
-    "CustomResourceDefinition": "Established",
-    "Job": "Complete",
-    "Namespace": "Active",
-    "Node": "Ready",
-    "PersistentVolumeClaim": "Bound",
-    "Pod": "Ready",
-}
 
 
 class WaitCondition:
@@ -43,26 +22,28 @@ class WaitCondition:
         self._mismatch = ""
         self._name = ""
         self._seen: set[str] = set()
+        self._awaits_deletion = isinstance(wanted, str) and wanted.lower() == "delete"
+        self._uids: dict[str, str] = {}
         self._predicate = self._parse_to_predicate(wanted) if isinstance(wanted, str) else wanted or _is_ready
 
     def _parse_to_predicate(self, text: str) -> Callable[[Any], object]:
-        if remedy := _UNSUPPORTED_SYNTAX_HINTS.get(text.partition("=")[0]):
-            raise ValueError(f"{text!r} is not a condition: {remedy}")
-        if text == "create":
-            return lambda _: True
-        self._name, _, status = text.removeprefix("condition=").partition("=")
-        if not self._name or status.capitalize() not in ("", "True", "False", "Unknown"):
-            raise ValueError(f'a condition is written "Ready" or "condition=Ready=False", not {text!r}')
-        return has_condition(self._name, status.capitalize() or "True")
+        if self._awaits_deletion:
+            return self._is_replaced
+        goal = readiness.parse_goal(text)
+        self._name = goal.name
+        return goal.is_met
+
+    def _is_replaced(self, obj: Any) -> bool:
+        return bool(self._uids.setdefault(obj.metadata.name, obj.metadata.uid) != obj.metadata.uid)
 
     def is_met(self, obj: Any) -> object:
         """Evaluates the condition on the object. Returns an awaitable if the predicate is async."""
         __tracebackhide__ = True
         if self._name:
-            self._seen.update(phase_and_condition_types(obj))
+            self._seen.update(readiness.iter_state_names(obj))
         self._mismatch = ""
         if obj is None:
-            return False
+            return self._awaits_deletion
         try:
             converted = self.convert(obj)
         except ClassMismatchError as error:
@@ -73,6 +54,8 @@ class WaitCondition:
 
     def convert(self, obj: Any) -> Any:
         """Returns the object in the type that the user asked for."""
+        if self._awaits_deletion:
+            return None
         return obj if self._cls is None else codec.decode(self._cls, obj)
 
     def timeout_hint(self) -> str:
@@ -87,27 +70,4 @@ class WaitCondition:
 
 
 def _is_ready(obj: Any) -> bool:
-    """Returns whether the object is ready. A workload is ready once it is rolled out. An object whose kind
-    has no status is always ready. Raises ValueError for kinds with no readiness rule.
-    """
-    if isinstance(obj, CustomObject):
-        return has_condition("Ready")(obj)
-    if obj.kind in _READY_CONDITIONS:
-        return has_condition(_READY_CONDITIONS[obj.kind])(obj)
-    if obj.kind == "DaemonSet":
-        status, wanted = obj.status, obj.status.desired_number_scheduled
-        counts = [status.updated_number_scheduled, status.number_available]
-    elif obj.kind in _UPDATED_REPLICAS_FIELDS:
-        status, wanted = obj.status, obj.spec.replicas
-        counts = [
-            status.replicas,
-            getattr(status, _UPDATED_REPLICAS_FIELDS[obj.kind]),
-            status.available_replicas,
-        ]
-    elif hasattr(obj, "status"):
-        raise ValueError(
-            f'there is no rule for when a {obj.kind} is ready: pass a condition or a function, or "create" to wait until it exists'
-        )
-    else:
-        return True
-    return status.observed_generation >= obj.metadata.generation and all(each == wanted for each in counts)
+    return readiness.is_ready(obj, is_custom=isinstance(obj, CustomObject))

@@ -10,8 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.api.helpers.nodes import is_node_ready
-from kube.api.helpers.pods import is_pod_ready
+from kube.api.readiness import HEALTH_CONDITIONS, needs_attention
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Pod, Secret
 from kube.apimachinery import fields, serializer
@@ -29,8 +28,6 @@ TIMEOUT_SECONDS: Final = 10.0
 _LOG_LINES: Final = 5
 _MAX_ITEMS: Final = 3
 """The maximum number of warnings, dependents or names shown for one object."""
-_HEALTH_CONDITIONS: Final = ("Ready", "Available", "Established")
-"""The condition types that are True on a healthy object."""
 _CHECKED_BUILT_IN_RESOURCES: Final = (
     *("nodes", "deployments", "statefulsets", "daemonsets", "jobs", "replicasets", "replicationcontrollers"),
     *("pods", "persistentvolumeclaims", "namespaces", "customresourcedefinitions"),
@@ -137,7 +134,12 @@ class _UnreadyReportBuilder:
         rows = [row for plural in _CHECKED_BUILT_IN_RESOURCES for row in table.resolve(plural)[:1]]
         rows += (row for row in table.list_storage_version_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
-        return [each for row in rows for each in await self._list_objects_of_kind(row) if not _is_ready(each)]
+        return [
+            each
+            for row in rows
+            for each in await self._list_objects_of_kind(row)
+            if needs_attention(each, is_custom=row.is_custom)
+        ]
 
     async def add_missing_object(self, resource: Resource, name: str) -> None:
         block = [f"{_format_title(resource.kind, self._namespace, name)} does not exist."]
@@ -231,30 +233,6 @@ class _UnreadyReportBuilder:
         return "\n".join(lines)
 
 
-def _is_ready(obj: Any) -> bool:
-    if obj.metadata.deletion_timestamp is not None:
-        return False
-    status = obj.status
-    match "" if isinstance(obj, CustomObject) else obj.kind:
-        case "Node":
-            return is_node_ready(obj)
-        case "Pod":
-            return is_pod_ready(obj) or status.phase == "Succeeded"
-        case "Deployment" | "StatefulSet" | "ReplicaSet" | "ReplicationController":
-            return bool((status.ready_replicas or 0) >= max(obj.spec.replicas, status.replicas or 0))
-        case "DaemonSet":
-            return bool(status.number_ready >= status.desired_number_scheduled)
-        case "Job":
-            return any(each.type == "Complete" and each.status == "True" for each in status.conditions)
-        case "PersistentVolumeClaim":
-            return bool(status.phase == "Bound")
-    return all(
-        each.get("status") == "True"
-        for each in _get_conditions(obj)
-        if each.get("type") in _HEALTH_CONDITIONS
-    )
-
-
 def _status_dict(obj: Any) -> dict[str, Any]:
     """Returns the status as a JSON dict, so that built-in and custom resources can be handled alike."""
     status = msgspec.json.decode(serializer.encode(getattr(obj, "status", None)))
@@ -282,7 +260,7 @@ def _describe_status(obj: Any) -> Iterator[str]:
         for each in conditions
         if each.get("status") != "True" and (each.get("message") or each.get("reason"))
     ]
-    for each in sorted(said, key=lambda each: each.get("type") not in _HEALTH_CONDITIONS)[
+    for each in sorted(said, key=lambda each: each.get("type") not in HEALTH_CONDITIONS)[
         : 1 if obj.kind == "Node" else _MAX_ITEMS
     ]:
         yield f"    {each.get('type')}: {': '.join(str(each[key]) for key in ('reason', 'message') if each.get(key))}"

@@ -52,8 +52,6 @@ WRONG = {
     "await c.evict('deployment/web')": "only pods can be evicted",
     "await c.wait_for('deployment/web', 'Availble')": 'The nearest one that it has had is "Available"',
     "await c.wait_for(pod, 'Runing')": 'The nearest one that it has had is "Running"',
-    "await c.wait_for(pod, 'delete')": "use wait_for_deletion",
-    "await c.wait_for(pod, 'jsonpath={.status.phase}=Running')": "pass a function",
     "await c.wait_for(pod, 'condition=Ready=yes')": '"condition=Ready=False"',
     "await c.wait_for(pod, timeout='soon')": "such as 500ms",
     "await c.wait_for('pods')": 'label_selector="app=web"',

@@ -8,6 +8,7 @@ from kube.api.defaults.pod import default_pod
 from kube.api.helpers.node_affinity import matches_node_selector_and_affinity, matches_selector
 from kube.api.helpers.resources import pod_requests, to_amounts
 from kube.api.helpers.taints import NO_EXECUTE, NO_SCHEDULE, find_untolerated_taint
+from kube.api.readiness import count_outdated_pods
 from kube.api.types.apps_v1 import DaemonSet, Deployment, StatefulSet
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import Node, PersistentVolume, Pod, PodSpec
@@ -99,13 +100,8 @@ def describe_unfinished(
         if has_condition(obj.status.conditions, "Failed"):
             return "it failed"
         return "it never started" if has_never_started(obj, placed_owners) else ""
-    if isinstance(obj, Deployment):
-        outdated = 0 if obj.spec.paused else obj.status.replicas - obj.status.updated_replicas
-    elif obj.spec.update_strategy.type == "OnDelete":
-        outdated = 0
-    elif isinstance(obj, DaemonSet):
-        outdated = obj.status.current_number_scheduled - obj.status.updated_number_scheduled
-    else:
-        rolling = obj.spec.update_strategy.rolling_update
-        outdated = obj.status.replicas - obj.status.updated_replicas - ((rolling and rolling.partition) or 0)
+    if isinstance(obj, Deployment) and obj.spec.paused:
+        return ""
+    pods = obj.status.current_number_scheduled if isinstance(obj, DaemonSet) else obj.status.replicas
+    outdated = count_outdated_pods(obj, pods)
     return f"its rollout has not replaced {outdated:,} of its pods" if outdated > 0 else ""
