@@ -10,19 +10,23 @@ import sys
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
 import msgspec
 
-from benchmarks import compare, page
+from benchmarks import compare
+from benchmarks.earlier_releases import CURRENT_PACKAGE
 from benchmarks.harness import FAIL_IF_WORSE_HELP, STOP_SIGNALS, Parser, common_options
 from benchmarks.history import check_folder, find_last_two_runs, save, save_run
-from benchmarks.processes import SERVER_PYTHON, directory
-from benchmarks.results import Result, Row, as_markdown, as_text
 from benchmarks.sides import Side, choose_sides, join_up_options, split_program
 from benchmarks.turns import Turn, is_invalid, merge_turns, needs_another_turn
+from kube.bench.processes import SERVER_PYTHON, directory
+from kube.bench.reporting import page
+from kube.bench.reporting.overview import render_markdown
+from kube.bench.reporting.results import Result, Row, as_text
+from kube.cli.bench import PACKAGE
 from kube.cli.errors import CommandError, warn
 
 FOLDER = Path(__file__).parent
@@ -43,6 +47,7 @@ USAGE = """Usage: kube bench run FILE [OPTIONS]
 
 Measure:
   your manifest       kube bench run deployment.yaml --count 100
+  a chart             helm template ./chart | kube bench run -
   a workload file     kube init benchmark DIR writes one to start from
   a standard load     kube bench run pod-density|deployments|churn|crd-scale
   another cluster     kube bench run FILE --kubeconfig ~/.kube/config
@@ -81,8 +86,25 @@ def main(arguments: list[str]) -> None:
             raise click.UsageError(
                 f"{name} means several benchmarks, and only one can take arguments; choose from: {', '.join(chosen)}"
             )
+        elif name == "run":
+            with directory() as folder:
+                run(name, [name], save_pipe(own + program, folder / "piped"), options)
         else:
             run(name, list(chosen), own + program, options)
+
+
+def save_pipe(arguments: list[str], copy: Path) -> list[str]:
+    """A pipe can be read only once, but each turn is a new process. Returns arguments that name the copy."""
+    for index, word in enumerate(arguments):
+        is_stdin = word in ("-", "/dev/stdin")
+        is_value = index and arguments[index - 1] in ("--kubeconfig", "--profile")
+        if not is_value and (is_stdin or (os.access(word, os.R_OK) and Path(word).is_fifo())):
+            copy.write_bytes(sys.stdin.buffer.read() if is_stdin else Path(word).read_bytes())
+            if is_stdin and sys.stderr.isatty():  # the confirmation is read from the terminal instead
+                with suppress(OSError), Path("CON" if os.name == "nt" else "/dev/tty").open("rb") as terminal:
+                    os.dup2(terminal.fileno(), 0)
+            return [f"--piped={copy}", *arguments]
+    return arguments
 
 
 def sources() -> dict[str, str]:
@@ -134,8 +156,9 @@ def run_once(name: str, arguments: list[str], options: Namespace) -> Result:
         written = save_run(options.results, name, encoded(result))
     finally:
         show(result, options.output)
+    if result.summary or result.steps:
+        written.append(save(options.results, f"{name}.md", render_markdown(result)))
     if result.summary:
-        written.append(save(options.results, f"{name}.md", as_markdown(result.summary)))
         written.append(save(options.results, f"{name}.svg", page.plot(result)))
     click.echo(f"Wrote {', '.join(map(str, written))}", err=True)
     return result
@@ -205,6 +228,8 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
         is_server_only = python != sys.executable and name in FROM_WORKLOAD_FILES
         if is_server_only:
             environment[SERVER_PYTHON] = python
+        elif python != sys.executable:
+            environment[CURRENT_PACKAGE] = str(PACKAGE)
         command = [
             sys.executable if is_server_only else python,
             "-m",

@@ -12,11 +12,11 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from benchmarks import busy
-from benchmarks.processes import KUBE
-from benchmarks.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
 from benchmarks.significance import estimate_paired, estimate_unpaired
 from kube.base import text
+from kube.bench.processes import KUBE
+from kube.bench.reporting import busy
+from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
 from kube.cli.errors import CommandError
 
 LEVEL = 0.05
@@ -188,6 +188,7 @@ def compare(before: Result, after: Result) -> Result:
         summary=summary,
         notes=notes,
         invalid=invalid,
+        facts=_merge_facts(before.facts, after.facts),
         server={side: each.server_name for side, each in sides.items() if each.server},
         timelines=[
             replace(timeline, title=f"{timeline.title}, {side}")
@@ -200,6 +201,20 @@ def compare(before: Result, after: Result) -> Result:
             if "" in curves and "" in before.distributions.get(title, {})
         },
     )
+
+
+def _merge_facts(before: dict[str, str], after: dict[str, str]) -> dict[str, str]:
+    merged = {}
+    for key, value in (before | after).items():
+        if before.get(key) == after.get(key):
+            merged[key] = value
+        else:
+            merged |= {
+                f"{key} {side}": facts[key]
+                for side, facts in (("before", before), ("after", after))
+                if key in facts
+            }
+    return merged
 
 
 def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
@@ -245,7 +260,8 @@ def _differences(before: Result, after: Result) -> dict[str, tuple[object, objec
     return {
         key: (old[key], value)
         for key, value in new.items()
-        if key not in {"busy", "load", "runs", "rounds", "file", "yes"} and old.get(key, value) != value
+        if key not in {"busy", "load", "runs", "rounds", "file", "yes", "allow"}
+        and old.get(key, value) != value
     }
 
 

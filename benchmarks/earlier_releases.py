@@ -3,11 +3,14 @@
 When you rename something that a benchmark uses, add it to the table of the coming release.
 """
 
+import os
 import sys
 from collections.abc import Sequence
+from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from operator import attrgetter
+from pathlib import Path
 from types import ModuleType
 
 from kube.base import clock
@@ -15,6 +18,7 @@ from kube.base import clock
 RENAMED_IN_0_4 = {
     "kube.actors.store_member": {"start_store_member_actors": "start_members"},
     "kube.api.helpers.resources": {"to_amounts": "amounts"},
+    "kube.apimachinery.jsonpath": {"parse_jsonpath": "parse"},
     "kube.apiserver.loopback": {"LoopbackBackend": "Loopback", "LoopbackBackend.admin_transport": "admin"},
     "kube.apiserver.pki": {"CertificateAuthority.issue_server_cert": "server"},
     "kube.apiserver.storage.watch_cache": {
@@ -59,6 +63,10 @@ RENAMED_IN_0_5 = {
 }
 RENAMED: dict[str, dict[str, str]] = {}
 """The entries of the releases after the installed one."""
+CURRENT_PACKAGE = "KUBE_BENCH_PACKAGE"
+"""The environment variable with the directory of the `kube` package that started the comparison."""
+MEASURING_CODE = {"kube.bench": "", "kube.api.readiness": "api"}
+"""Both sides import these modules from that package, so that they are measured alike. Values are directories."""
 
 
 def _add_current_names(module: ModuleType) -> None:
@@ -82,6 +90,8 @@ class _Finder:
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None, _target: object = None) -> ModuleSpec | None:
+        if name in MEASURING_CODE and CURRENT_PACKAGE in os.environ:
+            return PathFinder.find_spec(name, [str(Path(os.environ[CURRENT_PACKAGE], MEASURING_CODE[name]))])
         spec = PathFinder.find_spec(name, path) if name in RENAMED else None
         if spec is not None and spec.origin is not None:
             spec.loader = _Loader(name, spec.origin)
@@ -97,7 +107,9 @@ def adapt_to_installed_release() -> None:
         if not is_installed:
             for name, members in table.items():
                 RENAMED.setdefault(name, {}).update(members)
-    if RENAMED:
+    if RENAMED or CURRENT_PACKAGE in os.environ:
         sys.meta_path.insert(0, _Finder)
         for name in RENAMED.keys() & sys.modules.keys():
             _add_current_names(sys.modules[name])
+    if find_spec("kube.base.process") is None and find_spec("kube.base.descriptors"):
+        sys.modules["kube.base.process.descriptors"] = import_module("kube.base.descriptors")

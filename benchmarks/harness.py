@@ -7,13 +7,12 @@ A benchmark is a module with
 - ``add_options(parser)``, and ``POSITIONAL`` if some of these options may be given without their names;
 - ``run(report, options)``, which adds rows to the report.
 
-This module imports nothing from ``kube``, so that it also runs with the Python of an older checkout.
+Of ``kube``, this module imports only ``kube.bench``, so that it also runs with the Python of an older checkout.
 """
 
 import argparse
 import os
 import platform
-import shutil
 import signal
 import sys
 import time
@@ -26,58 +25,14 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from benchmarks import busy
-from benchmarks.results import Result, Row, Timeline
+from kube.bench.errors import BenchmarkError
+from kube.bench.reporting import busy
+from kube.bench.reporting.report import Report
+from kube.bench.reporting.results import Result, Row
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 FAIL_IF_WORSE_HELP = "exit with status 1 if a compared row is worse, or else with 3 if one has no verdict"
-
-
-class BenchmarkError(Exception):
-    """A benchmark cannot run, or its result is wrong. The message is for the user."""
-
-
-class Report:
-    """Collects the result of a benchmark, and shows its progress."""
-
-    def __init__(self, result: Result) -> None:
-        self.result = result
-        self.meter = busy.Meter()
-        self.orphan_seconds = 0.0
-        """The CPU time of descendants that were killed with their parents. It is not the load of other programs."""
-        self._began = time.monotonic()
-
-    def row(self, name: str, unit: str, **fields: Any) -> Row:
-        """Returns the row with this name, adding it if it is new. ``fields`` are passed to ``Row``."""
-        for row in self.result.rows:
-            if (row.name, row.unit) == (name, unit):
-                return row
-        self.result.rows.append(Row(name, unit, [], **fields))
-        return self.result.rows[-1]
-
-    def timeline(self, title: str, unit: str, period: float, series: dict[str, list[float]]) -> None:
-        self.result.timelines.append(Timeline(title, unit, period, series))
-
-    def note(self, text: str) -> None:
-        if text not in self.result.notes:
-            self.result.notes.append(text)
-
-    def progress(self, text: str) -> None:
-        """Report the step that is starting. Nothing is drawn during a step, to avoid disturbing it."""
-        minutes, seconds = divmod(int(time.monotonic() - self._began), 60)
-        line = f"[{minutes}:{seconds:02}] {self.result.benchmark}: {text}"
-        if sys.stderr.isatty():
-            width = shutil.get_terminal_size().columns - 1
-            print(f"\r{line[:width]:{width}}", end="", file=sys.stderr, flush=True)
-        else:
-            print(line, file=sys.stderr, flush=True)
-
-    def runs(self, count: int, what: str = "") -> Iterator[int]:
-        """Like ``range``, with progress."""
-        for number in range(count):
-            self.progress(f"{what}{', ' if what else ''}run {number + 1} of {count}")
-            yield number
 
 
 @contextmanager

@@ -17,12 +17,12 @@ import msgspec
 
 from benchmarks.harness import BenchmarkError, Parser, Report, amount, count
 from benchmarks.loops import run_as_kube_up
-from benchmarks.processes import directory, megabytes, processor_seconds, require_linux
-from benchmarks.results import percentile
 from kube import ApiError, Cluster, Informer
 from kube.api.readiness import parse_goal
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
+from kube.bench.processes import directory, megabytes, processor_seconds, require_linux
+from kube.bench.reporting.results import percentile
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import click
 
-from benchmarks.harness import BenchmarkError, Parser
+from benchmarks.harness import BenchmarkError, Parser, load, parse
 from kube.cli.errors import CommandError
 
 
@@ -107,7 +107,7 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
         flags = []
         title = f"{label} ({' '.join(f'--{name} {shlex.quote(value)}' for name, value in cluster.items())})"
         if "kubeconfig" in cluster:
-            _confirm_once(cluster, ask=not options.yes)
+            _confirm_once(cluster, shared, ask=not options.yes)
             flags.append("--yes")
         elif options.nodes:
             flags.append(f"--nodes={options.nodes}")
@@ -116,13 +116,17 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
     return sides[0], sides[1]
 
 
-def _confirm_once(cluster: dict[str, str], *, ask: bool) -> None:
+def _confirm_once(cluster: dict[str, str], arguments: list[str], *, ask: bool) -> None:
     """Also pins the context, so that `kubectl config use-context` can't send later turns to an unconfirmed server."""
-    from benchmarks.apiserver import kubeconfig  # noqa: PLC0415  # slow to import
+    from kube.bench.http import kubeconfig  # noqa: PLC0415  # slow to import
+
+    def preview() -> str:
+        run = load("run")
+        return run.read_plan(parse("run", run, arguments)).preview()
 
     path = Path(cluster["kubeconfig"])
     try:
-        kubeconfig.endpoint_of(path, cluster.get("context"), ask=ask)
+        kubeconfig.endpoint_of(path, cluster.get("context"), ask=ask, preview=preview)
     except BenchmarkError as error:
         raise CommandError(str(error)) from None
     cluster.setdefault("context", kubeconfig.load(path).current_context)

@@ -4,8 +4,9 @@ import secrets
 
 from msgspec.structs import replace
 
-from benchmarks import busy, compare
-from benchmarks.results import Result
+from benchmarks import compare
+from kube.bench.reporting import busy
+from kube.bench.reporting.results import Result
 
 TURNS = compare.LOOKS[0]
 TIME_LIMIT = 900

@@ -8,11 +8,12 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.apiserver.comparison import Measured, load
-from benchmarks.apiserver.servers import Kubernetes, Programs, add_kubernetes_options, kube_up, programs
+from benchmarks.apiserver.servers import Kubernetes, add_kubernetes_options
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import Parser, Report
-from benchmarks.processes import megabytes, processor_seconds
-from benchmarks.results import Row, with_unit
+from kube.bench.processes import megabytes, processor_seconds
+from kube.bench.reporting.results import Row, with_unit
+from kube.bench.servers import Programs, kube_up, programs
 
 DESCRIPTION = (
     "Each round restarts both sides. One is etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler "

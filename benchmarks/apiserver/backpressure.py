@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from benchmarks.apiserver.connection import TIMEOUT
-from benchmarks.apiserver.servers import kube_up_with_nodes, programs
 from benchmarks.cluster.scaling_workloads import Manifest, crd, manifest, pod, workload
 from benchmarks.harness import BenchmarkError, Report
 from benchmarks.loops import run_as_kube_up
-from benchmarks.processes import megabytes
-from benchmarks.results import Row, percentile
 from kube import ApiError, Client, Cluster
+from kube.bench.http.connection import TIMEOUT
+from kube.bench.processes import megabytes
+from kube.bench.reporting.results import Row, percentile
+from kube.bench.servers import kube_up_with_nodes, programs
 
 TRANSPORTS = ("https", "embedded")
 WINDOWS = (16, 128)

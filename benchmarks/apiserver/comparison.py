@@ -10,15 +10,15 @@ from pathlib import Path
 from typing import NamedTuple
 
 from benchmarks.apiserver import custom
-from benchmarks.apiserver.connection import PROTOBUF, TIMEOUT
-from benchmarks.apiserver.load import Generator, Sample
 from benchmarks.apiserver.recording import Watcher, Watchers, whole_list
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
-from benchmarks.processes import processor_seconds
-from benchmarks.workload.plan import Plan
-from benchmarks.workload.preparation import NEW_CRD_SECONDS
-from benchmarks.workload.runner import start_run
+from kube.bench.http.connection import PROTOBUF, TIMEOUT
+from kube.bench.http.load import Generator, Sample
+from kube.bench.inputs.plan import Plan
+from kube.bench.processes import processor_seconds
+from kube.bench.running.preparation import NEW_CRD_SECONDS
+from kube.bench.running.runner import start_run
 
 LISTS = 5
 _IDLE_SHARE = 0.15

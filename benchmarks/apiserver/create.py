@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report, count
-from benchmarks.workload.plan import FILES, Plan
-from benchmarks.workload.runner import start_run
+from kube.bench.inputs.plan import FILES, Plan
+from kube.bench.running.runner import start_run
 
 DESCRIPTION = (
     "Each connection sends its next request after the previous response. Requests go through authentication, RBAC and "

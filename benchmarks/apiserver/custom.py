@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from benchmarks.apiserver.target import add_target_options, targets
 from benchmarks.harness import BenchmarkError, Parser, Report
-from benchmarks.workload.plan import FILES, Plan
-from benchmarks.workload.runner import Run, start_run
+from kube.bench.inputs.plan import FILES, Plan
+from kube.bench.running.runner import Run, start_run
 
 DESCRIPTION = (
     "The CRD resembles one from kubebuilder: a schema with defaults, limits, a CEL rule, lists with keys, and "
@@ -46,9 +46,7 @@ def measure(report: Report, running: Run, options: Namespace) -> None:
         row.samples.append(sum(used) / options.objects * 1e6)
     [template] = running.prepared.templates["database"]
     target.check_count(template.collection, warm + options.objects)
-    last = target.endpoint.call(
-        "GET", f"{template.collection}/{template.name_of(warm + options.objects - 1)}"
-    )
+    last = target.endpoint.call("GET", template.path_of(warm + options.objects - 1))
     if last["spec"]["replicas"] != 3 or "status" not in last or "annotations" not in last["metadata"]:
         raise BenchmarkError(f"an object lacks a change: {last}")
 

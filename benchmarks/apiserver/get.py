@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from benchmarks.apiserver.create import load_plan
 from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
-from benchmarks.workload.runner import start_run
+from kube.bench.running.runner import start_run
 
 DESCRIPTION = (
     "Each connection sends its next request after the previous response. Requests go through authentication and RBAC, "

@@ -9,15 +9,15 @@ from dataclasses import replace
 from itertools import count, islice, pairwise
 
 from benchmarks.apiserver import backpressure
-from benchmarks.apiserver.connection import MERGE_PATCH, Connection, Endpoint
-from benchmarks.apiserver.load import Caller, Generator
 from benchmarks.apiserver.recording import Watcher, Watchers
-from benchmarks.apiserver.servers import kube_up_with_nodes, programs
-from benchmarks.apiserver.target import Target, permit_user
+from benchmarks.apiserver.target import Target
 from benchmarks.cluster.limit import readiness
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
-from benchmarks.processes import megabytes, require_linux
-from benchmarks.results import percentile
+from kube.bench.http.connection import MERGE_PATCH, Connection, Endpoint
+from kube.bench.http.load import Caller, Generator
+from kube.bench.processes import megabytes, require_linux
+from kube.bench.reporting.results import percentile
+from kube.bench.servers import kube_up_with_nodes, permit_user, programs
 
 DESCRIPTION = (
     "In the rows from pods to 900kb, an administrator writes with the project's client. A write is finished when a "

@@ -12,10 +12,10 @@ from functools import partial
 
 import msgspec
 
-from benchmarks.apiserver.connection import JSON, MERGE_PATCH, Connection, Endpoint
-from benchmarks.apiserver.load import Caller, ClosedLoop, Generator, Sample
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
+from kube.bench.http.connection import JSON, MERGE_PATCH, Connection, Endpoint
+from kube.bench.http.load import Caller, ClosedLoop, Generator, Sample
 
 QUIET = 0.1
 """The stored bytes are parsed after this many seconds without new data."""

@@ -1,138 +1,20 @@
-"""The servers that a benchmark starts on the loopback interface: `kube up`, and Kubernetes' own programs."""
+"""Starts Kubernetes' own programs on the loopback interface."""
 
 import json
-import os
-import secrets
 import shutil
-import signal
-import ssl
 import subprocess
-import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
 
-from benchmarks.apiserver.connection import Endpoint
 from benchmarks.harness import BenchmarkError, Parser
-from benchmarks.processes import HAS_PROC, KUBE, directory, free_port, process
-from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import SeededRandom
+from kube.bench.http.connection import Endpoint
+from kube.bench.processes import free_port
+from kube.bench.servers import Programs
 
-START_SECONDS = 300.0
 CLIENT_LIMITS = ("--kube-api-qps=5000", "--kube-api-burst=5000")
 COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 GET_KUBERNETES = "micromamba create -p DIR -c conda-forge kubernetes-server"
-
-
-class Programs:
-    """The processes of one cluster, and their keys.
-
-    The processes stop when ``stack`` closes. Their directory is on a tmpfs if one is available.
-    """
-
-    def __init__(self, stack: ExitStack) -> None:
-        self.stack = stack
-        self.folder = stack.enter_context(directory("/dev/shm" if Path("/dev/shm").is_dir() else None))
-        self.started: list[subprocess.Popen[bytes]] = []
-        self.port = free_port()
-        admin, user = secrets.token_hex(16), secrets.token_hex(16)
-        self.tokens = self.folder / "tokens.csv"
-        self.tokens.write_text(f"{admin},admin,1,system:masters\n{user},bench,2\n")
-        unverified = ssl._create_unverified_context()  # noqa: SLF001  # `kube up` creates its CA at startup
-        self.admin = Endpoint(
-            f"https://127.0.0.1:{self.port}", unverified, (("Authorization", f"Bearer {admin}"),)
-        )
-        self.user = replace(self.admin, headers=(("Authorization", f"Bearer {user}"),))
-        """The endpoint with the token of the user `bench`. That user needs a role before it can do anything."""
-        now = time.time()
-        CertificateAuthority.create(now, SeededRandom.system()).issue_server_cert(now).write(
-            self.folder, "server"
-        )
-        config = {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "current-context": "bench",
-            "clusters": [
-                {"name": "bench", "cluster": {"server": self.admin.url, "insecure-skip-tls-verify": True}}
-            ],
-            "users": [{"name": "bench", "user": {"token": admin}}],
-            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
-        }
-        (self.folder / "config").write_text(json.dumps(config))
-
-    @property
-    def pids(self) -> tuple[int, ...]:
-        """Empty on systems that don't report the resource usage of a process."""
-        return tuple(each.pid for each in self.started if HAS_PROC)
-
-    def start(self, *command: str | Path) -> None:
-        log = self.folder / f"{len(self.started)}.log"
-        self.started.append(self.stack.enter_context(process(command, log)))
-
-    def wait(self, path: str, endpoint: Endpoint | None = None) -> None:
-        """Wait until a GET succeeds. Raises BenchmarkError with the log of the program that failed."""
-        end = time.monotonic() + START_SECONDS
-        while True:
-            try:
-                (endpoint or self.admin).call("GET", path)
-                return
-            except BenchmarkError as error:
-                ended = [number for number, each in enumerate(self.started) if each.poll() is not None]
-                if ended or time.monotonic() > end:
-                    number = ended[0] if ended else len(self.started) - 1
-                    said = (self.folder / f"{number}.log").read_text(errors="replace")[-1500:].strip()
-                    raise BenchmarkError(
-                        f"{self.started[number].args[0]} did not start: {said or error}"
-                    ) from None
-            time.sleep(0.005)
-
-    def serving(self, port: int) -> list[str]:
-        return [
-            "--bind-address=127.0.0.1",
-            f"--secure-port={port}",
-            f"--tls-cert-file={self.folder}/server.crt",
-            f"--tls-private-key-file={self.folder}/server.key",
-        ]
-
-
-@contextmanager
-def programs() -> Iterator[Programs]:
-    with ExitStack() as stack:
-        yield Programs(stack)
-
-
-def kube_up(cluster: Programs, *flags: str, loop: str = "uvloop", profile: str | None = None) -> None:
-    """Start `kube up`, and wait until it is ready. ``profile`` is a file for cProfile's statistics after startup."""
-    if profile is not None and not os.access(Path(profile).parent, os.W_OK):
-        raise BenchmarkError(
-            f"cannot write {profile}: --profile takes a file in a folder that you can write to"
-        )
-    is_plain = loop == "uvloop" and profile is None
-    command = KUBE if is_plain else (KUBE[0], "-m", "benchmarks.apiserver.serve", loop, profile or "")
-    files = f"--kubeconfig={cluster.folder}/written", f"--token-auth-file={cluster.tokens}"
-    cluster.start(*command, "up", f"--port={cluster.port}", *files, *flags)
-    cluster.wait("/readyz")
-    if profile is not None:
-        server = cluster.started[-1]
-        server.send_signal(signal.SIGUSR1)
-        cluster.stack.callback(server.wait, START_SECONDS)
-        cluster.stack.callback(server.send_signal, signal.SIGUSR2)
-
-
-def kube_up_with_nodes(cluster: Programs, nodes: int, profile: str | None = None) -> None:
-    """Start `kube up`, and wait until the nodes are Ready."""
-    kube_up(cluster, f"--nodes={nodes}", profile=profile)
-    wait_for_nodes(cluster)
-
-
-def wait_for_nodes(cluster: Programs) -> None:
-    """`kube up` writes its kubeconfig when the nodes are Ready."""
-    while not (cluster.folder / "written").exists():
-        if cluster.started[-1].poll() is not None:
-            cluster.wait("/readyz")  # raises the error with the log
-        time.sleep(0.005)
 
 
 @dataclass(frozen=True)

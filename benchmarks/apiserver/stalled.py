@@ -6,12 +6,12 @@ from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
-from benchmarks.apiserver.load import Generator
 from benchmarks.apiserver.recording import Watcher, Watchers
-from benchmarks.apiserver.servers import kube_up, programs
-from benchmarks.apiserver.target import Target, permit_user
+from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report, count
-from benchmarks.processes import megabytes, require_linux
+from kube.bench.http.load import Generator
+from kube.bench.processes import megabytes, require_linux
+from kube.bench.servers import kube_up, permit_user, programs
 
 DESCRIPTION = (
     "Pods are created while a few watchers read, once alone and once beside watchers that never read, each on its own "

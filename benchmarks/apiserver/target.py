@@ -1,9 +1,6 @@
 """The cluster that an HTTP benchmark loads: its own `kube up`, or any cluster from `--kubeconfig`."""
 
 import json
-import secrets
-import sys
-import time
 import zlib
 from argparse import Namespace
 from collections.abc import Callable, Iterator
@@ -12,41 +9,26 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
-from benchmarks import busy
-from benchmarks.apiserver.connection import Endpoint
-from benchmarks.apiserver.load import Sample, closed_loop
-from benchmarks.apiserver.servers import Programs, kube_up, programs
 from benchmarks.harness import BenchmarkError, Parser, Report, count
+from kube.bench.http.connection import Endpoint
+from kube.bench.http.load import Sample, closed_loop
+from kube.bench.http.target import RunTarget, generate_run_id, record_server
+from kube.bench.running.cleanup import Cleanup
+from kube.bench.servers import kube_up, permit_user, programs
 
-NAMESPACES = "/api/v1/namespaces"
 NO_SCHEDULER = "kube-bench-none"
 """No scheduler has this name, so such pods never run."""
-REMOVAL_SECONDS = 120.0
 
 
 @dataclass(frozen=True)
-class Target:
-    """A namespace in a cluster. ``pids`` are the cluster's processes, if they are known."""
+class Target(RunTarget):
+    """Adds the pods that the project's own benchmarks send."""
 
-    endpoint: Endpoint
-    namespace: str
-    pids: tuple[int, ...] = ()
     scheduler: str = NO_SCHEDULER
     pod_size: int = 0
     pods_differ: bool = False
     """Whether each pod has unique values and keys, so that a server's caches get no hits."""
-
-    @property
-    def pods(self) -> str:
-        return f"{NAMESPACES}/{self.namespace}/pods"
-
-    def create_namespace(self) -> None:
-        """Also creates the default service account, which admission may require before a controller has created it."""
-        self.endpoint.call("POST", NAMESPACES, {"metadata": {"name": self.namespace}})
-        accounts = f"{NAMESPACES}/{self.namespace}/serviceaccounts"
-        self.endpoint.call("POST", accounts, {"metadata": {"name": "default"}}, allowed=409)
 
     def creates(self, prefix: str, pods: int) -> list[bytes]:
         return [
@@ -111,53 +93,27 @@ def add_pod_options(parser: Parser) -> None:
 
 def targets(options: Namespace, report: Report | None = None) -> Callable[[], AbstractContextManager[Target]]:
     """Returns a factory of empty namespaces. Prompts the user once if necessary. Raises BenchmarkError."""
-    endpoint = borrow_endpoint(options, report, own_flags=("loop", "replicas", "store", "profile"))
-    if endpoint is None:
+    check_cluster_flags(options, ("loop", "replicas", "store", "profile"))
+    if options.kubeconfig is None:
         return partial(_own, options, report)
+    from kube.bench.http import kubeconfig  # noqa: PLC0415  # older checkouts lack its imports
+
+    endpoint = kubeconfig.endpoint_of(options.kubeconfig, options.context, ask=not options.yes)
+    if report is not None:
+        kubeconfig.record_borrowed_server(report, endpoint)
     return lambda: temporary_namespace(new_target(endpoint, pod_size=getattr(options, "size", 0)))
 
 
-def borrow_endpoint(
-    options: Namespace, report: Report | None, *, own_flags: tuple[str, ...]
-) -> Endpoint | None:
-    """Returns the server of --kubeconfig, if that is given. ``own_flags`` contradict it. Raises BenchmarkError."""
+def check_cluster_flags(options: Namespace, own_flags: tuple[str, ...]) -> None:
+    """``own_flags`` contradict --kubeconfig. Raises BenchmarkError."""
     is_own = options.kubeconfig is None
     for flag in ("context", "yes") if is_own else own_flags:
         if getattr(options, flag):
             raise BenchmarkError(f"--{flag} can only be used {'with' if is_own else 'without'} --kubeconfig")
-    if is_own:
-        return None
-    from benchmarks.apiserver import kubeconfig  # noqa: PLC0415  # older checkouts lack its imports
-
-    endpoint = kubeconfig.endpoint_of(options.kubeconfig, options.context, ask=not options.yes)
-    if report is not None:
-        url = urlsplit(endpoint.url)
-        record_server(report, endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}")
-        if kubeconfig.is_loopback(endpoint.url):
-            report.meter.exclude(busy.find_cluster_processes(url.port or 443))
-    return endpoint
-
-
-def record_server(report: Report, endpoint: Endpoint, address: str) -> None:
-    found = endpoint.call("GET", "/version", allowed=403)
-    version = found.get("gitVersion") if isinstance(found, dict) else None
-    report.result.server = {"address": address, "version": version or "unknown"}
 
 
 def new_target(endpoint: Endpoint, pids: tuple[int, ...] = (), pod_size: int = 0) -> Target:
-    return Target(endpoint, f"kube-bench-{secrets.token_hex(4)}", pids, pod_size=pod_size)
-
-
-def permit_user(cluster: Programs) -> None:
-    """Grant all permissions to the ordinary user."""
-    rbac = "rbac.authorization.k8s.io"
-    binding = {
-        "metadata": {"name": "kube-bench"},
-        "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"apiGroup": rbac, "kind": "User", "name": "bench"}],
-    }
-    cluster.admin.call("POST", f"/apis/{rbac}/v1/clusterrolebindings", binding, allowed=409)
-    cluster.wait(NAMESPACES, cluster.user)
+    return Target(endpoint, generate_run_id(), pids, pod_size=pod_size)
 
 
 @contextmanager
@@ -176,28 +132,6 @@ def _own(options: Namespace, report: Report | None) -> Iterator[Target]:
 
 @contextmanager
 def temporary_namespace(target: Target) -> Iterator[Target]:
-    endpoint = target.endpoint
-    endpoint.call("POST", f"{NAMESPACES}?dryRun=All", {"metadata": {"name": target.namespace}})
-    with removed_afterwards(endpoint, f"{NAMESPACES}/{target.namespace}"):
-        target.create_namespace()
+    with Cleanup(target) as cleanup:
+        cleanup.create_namespace({})
         yield target
-
-
-@contextmanager
-def removed_afterwards(endpoint: Endpoint, path: str) -> Iterator[None]:
-    """Delete an object when the block exits, even on error, and wait for the deletion. Warns if it may remain."""
-    try:
-        yield
-    finally:
-        *_, resource, name = path.split("/")
-        advice = f"Warning: {name} may be left; remove it with: kubectl delete {resource} {name}"
-        try:
-            endpoint.call("DELETE", path, allowed=404)
-            end = time.monotonic() + REMOVAL_SECONDS
-            while endpoint.call("GET", path, allowed=404):
-                if time.monotonic() > end:
-                    raise BenchmarkError(f"{name} is still being deleted after {REMOVAL_SECONDS:.0f} s")
-                time.sleep(0.1)
-        except (BenchmarkError, KeyboardInterrupt):
-            print(advice, file=sys.stderr)
-            raise

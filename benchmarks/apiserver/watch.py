@@ -2,10 +2,10 @@
 
 from argparse import Namespace
 
-from benchmarks.apiserver.load import Generator
 from benchmarks.apiserver.recording import Watchers
 from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
+from kube.bench.http.load import Generator
 
 DESCRIPTION = (
     "Each watch has its own connection, which is opened before timing starts. First, one pod is patched repeatedly, "

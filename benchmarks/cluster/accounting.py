@@ -32,7 +32,7 @@ from typing import Any, Final
 
 import msgspec
 
-from benchmarks.processes import megabytes
+from kube.bench.processes import megabytes
 from kube.cli.main import main
 
 EVENTS: Final = b"/registry/events/"

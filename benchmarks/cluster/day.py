@@ -6,13 +6,13 @@ from argparse import Namespace
 
 from benchmarks.cluster.rollout import deployment
 from benchmarks.harness import BenchmarkError, Parser, Report
-from benchmarks.processes import megabytes
 from kube import Client, Cluster
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Container, PodSpec, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
+from kube.bench.processes import megabytes
 from kube.cli.heap import find_malloc_trim
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time

@@ -7,13 +7,13 @@ from collections import defaultdict
 from dataclasses import replace
 from math import inf
 
-from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
-from benchmarks.apiserver.load import Generator, OpenLoop, Sample
-from benchmarks.apiserver.servers import kube_up_with_nodes, programs
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
-from benchmarks.processes import megabytes, processor_seconds, require_linux
-from benchmarks.results import Row, percentile, with_unit
+from kube.bench.http.connection import TIMEOUT, Connection, Endpoint
+from kube.bench.http.load import Generator, OpenLoop, Sample
+from kube.bench.processes import megabytes, processor_seconds, require_linux
+from kube.bench.reporting.results import Row, percentile, with_unit
+from kube.bench.servers import kube_up_with_nodes, programs
 
 DESCRIPTION = (
     "The nodes are Ready before timing starts. Pods are created over HTTPS, with 3,000 per namespace. The first run "

@@ -14,8 +14,8 @@ import aiohttp
 from aiohttp import web
 
 from benchmarks.harness import Parser, Report
-from benchmarks.processes import megabytes
 from kube import Cluster
+from kube.bench.processes import megabytes
 from kube.cli.heap import find_malloc_trim
 from kube.client.tls import create_tls_context
 from kube.cri.programs.program import PodProgram

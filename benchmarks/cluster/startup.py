@@ -5,9 +5,9 @@ import sys
 import time
 from argparse import Namespace
 
-from benchmarks.apiserver.servers import kube_up_with_nodes, programs
 from benchmarks.harness import Parser, Report
-from benchmarks.processes import processor_seconds, require_linux
+from kube.bench.processes import processor_seconds, require_linux
+from kube.bench.servers import kube_up_with_nodes, programs
 
 DESCRIPTION = (
     "Fresh processes, with cached bytecode. 'kube up' is timed from the start of the process until /readyz returns "

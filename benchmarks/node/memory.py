@@ -19,10 +19,10 @@ from hashlib import sha256
 from pathlib import Path
 
 from benchmarks.harness import BenchmarkError, Parser, Report
-from benchmarks.processes import require_linux
 from kube import Client
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.bench.processes import require_linux
 
 DESCRIPTION = (
     "Starts fresh processes of 'kube up --nodes 0' and of 'kube join --runtime oci', which runs the pods. The second "

@@ -9,15 +9,10 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from benchmarks.apiserver.servers import (
-    Kubernetes,
-    Programs,
-    add_kubernetes_options,
-    kube_up_with_nodes,
-    programs,
-)
+from benchmarks.apiserver.servers import Kubernetes, add_kubernetes_options
 from benchmarks.harness import BenchmarkError, Parser, Report
-from benchmarks.processes import megabytes, processor_seconds, require_linux
+from kube.bench.processes import megabytes, processor_seconds, require_linux
+from kube.bench.servers import Programs, kube_up_with_nodes, programs
 
 DESCRIPTION = (
     "Fresh processes in alternating runs, after one warm-up round. The keys for Kubernetes' programs are generated "

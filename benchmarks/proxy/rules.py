@@ -10,11 +10,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.harness import Parser, Report
-from benchmarks.processes import require_linux
-from benchmarks.results import Row
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import Endpoint, EndpointPort, EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.bench.processes import require_linux
+from kube.bench.reporting.results import Row
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.proxy.change_tracker import SERVICE_NAME, ChangeTracker
 from kube.proxy.nftables.proxier import NftablesProxier

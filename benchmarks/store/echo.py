@@ -14,10 +14,10 @@ from typing import cast
 
 import uvloop
 
-from benchmarks.processes import free_port
 from benchmarks.store.extras import hpack, messages
 from benchmarks.store.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, frame
 from benchmarks.store.servers import Server
+from kube.bench.processes import free_port
 
 
 class Echo(asyncio.Protocol):

@@ -12,14 +12,14 @@ from typing import Any, Protocol
 
 import uvloop
 
-from benchmarks.apiserver.load import BUSY, GENERATOR_WAS_THE_LIMIT
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
-from benchmarks.processes import require_linux
-from benchmarks.results import Row
 from benchmarks.store import echo, workloads
 from benchmarks.store.extras import messages, require_extras
 from benchmarks.store.http2 import Caller, Duplex, Workload, connect, during
 from benchmarks.store.servers import Server, etcd, etcd_binaries, kube_members, kube_store
+from kube.bench.http.load import BUSY, GENERATOR_WAS_THE_LIMIT
+from kube.bench.processes import require_linux
+from kube.bench.reporting.results import Row
 
 DESCRIPTION = (
     "Closed loop. The server is empty and has a leader before timing starts, and its content is verified afterwards. "

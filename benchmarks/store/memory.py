@@ -8,9 +8,9 @@ import sys
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
-from benchmarks.processes import megabytes, require_linux
 from benchmarks.store.members import open_store
 from benchmarks.store.puts import settled
+from kube.bench.processes import megabytes, require_linux
 
 DESCRIPTION = (
     "64 clients put each key once. The log entries retained for followers count too. Each run has its own process. "

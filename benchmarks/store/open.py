@@ -9,12 +9,12 @@ from pathlib import Path
 import uvloop
 
 from benchmarks.harness import Parser, Report, timed
-from benchmarks.processes import KUBE, directory, free_port, process
 from benchmarks.store.extras import require_extras
 from benchmarks.store.members import open_store
 from benchmarks.store.memory import value
 from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
+from kube.bench.processes import KUBE, directory, free_port, process
 
 DESCRIPTION = "The directory is filled and closed before timing starts. Checked: the number of keys."
 CLIENTS = 512

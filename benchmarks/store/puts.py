@@ -11,9 +11,9 @@ from typing import Any
 
 from benchmarks.harness import Parser, Report
 from benchmarks.loops import run_as_kube_up
-from benchmarks.processes import directory
-from benchmarks.results import Row
 from benchmarks.store.members import open_store
+from kube.bench.processes import directory
+from kube.bench.reporting.results import Row
 from kube.store.kv import Compare, CompareResult, CompareTarget, Put, Range, Txn
 from kube.store.local import LocalStore
 from kube.store.member import Member

@@ -5,6 +5,7 @@ workloads:
 - name: web
   manifest: app.yaml  # your own objects: a file or a directory
   count: 20
+  copies: namespaces  # each copy gets a namespace, and its objects keep their names
 
 # Each step starts when the cluster has finished the work of the one before.
 steps:
@@ -23,5 +24,5 @@ steps:
 
 # The exit status is 1 if one of these does not hold.
 expect:
-- {step: create, row: pod ready p99, max: 5s}
+- {step: create, row: request to pod ready p95, max: 5s}
 - {step: create, row: throughput, min: 2/s}

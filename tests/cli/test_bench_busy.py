@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from benchmarks import busy
+from kube.bench.reporting import busy
 from tests.cli.test_bench_command import LINUX
 
 

@@ -14,12 +14,13 @@ import click
 import msgspec
 import pytest
 
-from benchmarks import busy, command, compare, harness, page, versus
-from benchmarks.apiserver.kubeconfig import is_loopback
-from benchmarks.apiserver.load import Sample
+from benchmarks import command, compare, harness, versus
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
 from benchmarks.harness import BenchmarkError, Report
-from benchmarks.results import Result, Row
+from kube.bench.http.kubeconfig import is_loopback
+from kube.bench.http.load import Sample
+from kube.bench.reporting import busy, page
+from kube.bench.reporting.results import Result, Row
 from kube.cli.heap import GC_THRESHOLDS
 from kube.testing import KubeServer
 from tests.e2e.harness import kube

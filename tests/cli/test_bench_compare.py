@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from benchmarks import compare, turns
-from benchmarks.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, Timeline
 from benchmarks.significance import Estimate, estimate_paired, estimate_unpaired
+from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, Timeline
 from kube.cli.errors import CommandError
 
 

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from benchmarks import command, compare, turns
-from benchmarks.results import Result, Row
+from kube.bench.reporting.results import Result, Row
 from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, operator_arguments, saved
 from tests.e2e.harness import kube
 

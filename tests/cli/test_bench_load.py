@@ -4,11 +4,11 @@ import time
 
 import pytest
 
-from benchmarks.apiserver.kubeconfig import endpoint_of
-from benchmarks.apiserver.load import Generator, OpenLoop
 from benchmarks.apiserver.target import Target
 from benchmarks.cluster.limit import Load
 from kube.apiserver.http import connection
+from kube.bench.http.kubeconfig import endpoint_of
+from kube.bench.http.load import Generator, OpenLoop
 from kube.testing import KubeServer
 from tests.e2e.harness import READY
 

@@ -13,18 +13,18 @@ import click
 import pytest
 
 from benchmarks import command, compare, harness
-from benchmarks.apiserver.kubeconfig import endpoint_of
-from benchmarks.apiserver.load import Generator
 from benchmarks.apiserver.target import new_target, temporary_namespace
 from benchmarks.harness import BenchmarkError
-from benchmarks.results import Result, Row
-from benchmarks.workload import runner, streams
-from benchmarks.workload.monitor import OverloadDetector
-from benchmarks.workload.plan import FILES, SHIPPED, Plan
-from benchmarks.workload.readiness import build_predicate
-from benchmarks.workload.templates import Source
 from kube import BenchmarkError as PublicBenchmarkError
 from kube import ConfigurationError, run_benchmark
+from kube.bench.http import streams
+from kube.bench.http.kubeconfig import endpoint_of
+from kube.bench.http.load import Generator
+from kube.bench.inputs.nodes import choose_node_groups
+from kube.bench.inputs.plan import FILES, SHIPPED, Plan
+from kube.bench.reporting.results import Result, Row
+from kube.bench.running import runner
+from kube.bench.running.monitor import OverloadDetector
 from kube.testing import KubeServer
 from tests.cli.test_bench_command import EXAMPLE, kubeconfig_of
 from tests.cli.test_bench_history import RESULTS, exit_status
@@ -142,9 +142,9 @@ def test_counts_come_from_durations_shares_and_bursts():
 
 
 def test_the_own_cluster_has_room_for_the_pods_and_their_requests():
-    assert Plan(Path("deployments"), count=1100).count_nodes() == 52
+    assert choose_node_groups(Plan(Path("deployments"), count=1100))[0]["count"] == 52
     large = ONE_WORKLOAD.replace("image: i", "image: i, resources: {limits: {cpu: 20}}")
-    assert Plan(written(large), count=10).count_nodes() == 13
+    assert choose_node_groups(Plan(written(large), count=10))[0]["count"] == 13
 
 
 def test_the_digest_depends_on_the_load_and_not_on_how_the_file_was_saved():
@@ -152,22 +152,6 @@ def test_the_digest_depends_on_the_load_and_not_on_how_the_file_was_saved():
     assert Plan(written(ONE_WORKLOAD.replace("image: i", "image: j"))).digest != digest
     Path("w.yaml").write_bytes(f"# saved on Windows\n{ONE_WORKLOAD}".replace("\n", "\r\n").encode("utf-16"))
     assert Plan(Path("w.yaml")).digest == digest
-
-
-@pytest.mark.parametrize(
-    "behind",
-    [{}, {"observedGeneration": 1}, {"updatedReplicas": 1}, {"replicas": 3}, {"availableReplicas": 1}],
-)
-def test_a_deployment_is_ready_only_when_its_rollout_is_complete(behind):
-    tree = {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"generation": 2},
-        "spec": {"replicas": 2, "strategy": {"type": "RollingUpdate"}},
-        "status": dict.fromkeys(("observedGeneration", "replicas", "updatedReplicas", "availableReplicas"), 2)
-        | behind,
-    }
-    assert build_predicate(Source(tree, "web", None))(tree) == (not behind)
 
 
 @pytest.mark.parametrize(
@@ -199,8 +183,9 @@ def test_the_shipped_workloads_count_every_pod(server, file):
 
 
 @pytest.mark.long
-def test_the_objects_of_an_ordinary_manifest_refer_to_their_own_copy(server):
-    result = measure(server, written(APPLICATION), "--count 3")
+def test_the_numbered_objects_of_a_workload_file_refer_to_their_own_copy(server):
+    Path("app.yaml").write_text(APPLICATION)
+    result = measure(server, written("workloads: [{name: app, manifest: app.yaml}]"), "--count 3")
     assert medians(result)["create: pods"] == 3
     assert "The run's own namespace takes the place of shop." in result.notes
     assert result.server["address"] == server.url
@@ -234,7 +219,7 @@ def test_pods_are_counted_although_their_watch_is_behind_that_of_their_deploymen
     plan = Plan(FILES / "web.yaml", count=2)
     target = new_target(endpoint_of(server.kubeconfig, None, ask=False))
     with temporary_namespace(target), runner.start_run(plan, target) as run:
-        watch = run.observer.watches[target.pods]
+        watch = run.observer.watches[run.prepared.pod_query]
         dispatch = watch.dispatch
         poll = run.generator.poll
 
@@ -372,7 +357,7 @@ def test_thresholds_set_the_exit_status(server, monkeypatch):
         written(f"description: <script>\n{ONE_WORKLOAD}expect: [{{{limit}}}]")
         assert exit_status("run", "w.yaml", f"--kubeconfig={server.kubeconfig}", "--runs=1") == status
     report = (RESULTS / "run-w.html").read_text(encoding="utf-8")
-    assert "<h2>create: pod ready</h2>" in report
+    assert "<h2>create: request to pod ready</h2>" in report
     assert "<script>" not in report
 
 

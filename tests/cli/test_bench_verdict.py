@@ -6,9 +6,10 @@ import sys
 
 import pytest
 
-from benchmarks import busy, compare, page, turns
-from benchmarks.results import GENERATOR_CHART, SERVER_CHART, Result, Row
+from benchmarks import compare, turns
 from benchmarks.significance import t_tail
+from kube.bench.reporting import busy, page
+from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Result, Row
 from tests.cli.test_bench_command import LINUX, QUIET
 
 

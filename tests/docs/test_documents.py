@@ -14,7 +14,7 @@ from string import Template
 
 import pytest
 
-from benchmarks.workload.plan import Plan
+from kube.bench.inputs.plan import Plan
 from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read

@@ -6,9 +6,11 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from math import log10
 
-from benchmarks.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
+from kube.bench.reporting import busy, overview
+from kube.bench.reporting.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
 from kube.simulation.scenario.reporting import charts
 from kube.simulation.scenario.reporting.report_style import STYLE
+from kube.simulation.scenario.result import Outage
 
 TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
     ("B", "KB", "MB"), "Memory"
@@ -26,6 +28,12 @@ main + main { margin-top: 40px; }
 .bar { fill: var(--own); fill-opacity: 0.45; }
 .sample { fill: var(--own); }
 svg .label { fill: var(--text); }
+main > details { margin-bottom: 8px; overflow-x: auto; }
+.columns .columns { margin: 0; }
+.facts p { margin-bottom: 4px; overflow-wrap: anywhere; }
+.verdict { height: auto; white-space: pre-line; }
+.outage { fill: var(--dim); }
+svg .event { fill: var(--text) !important; }
 .warning { color: var(--c1); }
 """
 
@@ -59,13 +67,14 @@ def plot(result: Result) -> str:
 
 
 def _section(result: Result) -> Iterator[str]:
+    if result.steps:
+        yield from _run_section(result)
+        return
     notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
     yield f"<header><h1>{escape(result.benchmark)}</h1><p>{_prose(result.description)}</p></header>"
     if statements := "".join(f"<p>{escape(line)}</p>" for line in result.statements()):
         yield f"<figure><h2>{'This run is invalid' if result.invalid else 'The run'}</h2><div>{statements}</div></figure>"
-    headings, *lines = result.table()
-    cells = _cells("th", headings) + "".join(_cells("td", line) for line in lines)
-    yield f"<figure><h2>Figures</h2><table>{cells}</table>{notes}</figure>"
+    yield f"<figure><h2>Figures</h2>{_table(result.table())}{notes}</figure>"
     yield '<section class="columns charts">'
     for timeline in sorted(result.timelines, key=lambda each: each.unit):
         yield _timeline(timeline, [each for each in result.timelines if each.unit == timeline.unit])
@@ -79,9 +88,56 @@ def _section(result: Result) -> Iterator[str]:
             f"<figure><h2>{escape(title)}</h2><p>{remark}</p>"
             f'<svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
         )
+    yield f"</section>{_settings(result)}"
+
+
+def _run_section(result: Result) -> Iterator[str]:
+    outcome, verdict = overview.judge_run(result)
+    reasons = "".join(f"<p>{escape(line)}</p>" for line in overview.list_reasons(result))
+    warnings = "".join(f'<p class="warning">{escape(line)}</p>' for line in busy.warning(result.machine))
+    facts = "".join(
+        f"<p><strong>{escape(key)}:</strong> {escape(value)}</p>"
+        for key, value in overview.list_facts(result)
+    )
+    yield f"<header><h1>{escape(result.benchmark)}</h1></header>"
+    yield f'<figure class="verdict {outcome}"><h3>{escape(verdict)}</h3>{reasons}{warnings}</figure>'
+    timelines = "".join(_timeline(each, result.timelines) for each in result.timelines)
+    yield f'<section class="columns charts"><figure class="facts">{facts}</figure><div class="columns">{timelines}</div></section>'
+    if notes := [each for each in result.notes if each not in busy.warning(result.machine)]:
+        yield f'<figure class="facts"><h2>Notes</h2><div>{"".join(f"<p>{escape(each)}</p>" for each in notes)}</div></figure>'
+    for step, load in result.steps.items():
+        if table := overview.build_step_table(result, step):
+            yield f'<section class="columns charts"><figure><h2>{escape(step)}</h2><p>{escape(load)}</p>{_table(table)}</figure>'
+            yield f"{_step_chart(result, step)}</section>"
+    if result.rows:
+        yield f"<details><summary>All figures</summary>{_table(result.table())}</details>"
+    yield f"<details><summary>Method</summary><p>{_prose(result.description)}</p></details>{_settings(result)}"
+
+
+def _step_chart(result: Result, step: str) -> str:
+    titles = [each for each in result.distributions if each.rpartition(": ")[0] == step]
+    main = [f"{step}: {name}" for name in overview.MAIN_TIMES]
+    title = next((each for each in (*main, *titles) if each in titles), None)
+    if title is None:
+        return ""
+    if min(map(len, result.distributions[title].values())) > RANKS.index(80):
+        return _distribution(title, result.distributions[title])
+    rows = [row for row in result.rows if row.name.startswith(title) and not row.too_few_values]
+    if not rows:
+        return ""
+    drawn, height = _bars(rows, "ms", 0)
+    return f'<figure><h2>{escape(title)}</h2><svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+
+
+def _settings(result: Result) -> str:
     facts = result.settings | result.machine | result.packages
     listed = "\n".join(f"{name}: {value}" for name, value in facts.items() if value is not None)
-    yield f"</section><details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
+    return f"<details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
+
+
+def _table(table: list[list[str]]) -> str:
+    headings, *lines = table
+    return f"<table>{_cells('th', headings)}{''.join(_cells('td', line) for line in lines)}</table>"
 
 
 def _prose(text: str) -> str:
@@ -111,6 +167,7 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
         period=timeline.period,
         top=1.05 * max(map(max, values)) or 1.0,
         text=figure,
+        outages=tuple(Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()),
     )
     if timeline.is_stacked:
         drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
@@ -124,18 +181,20 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
 def _distribution(title: str, curves: dict[str, list[float]]) -> str:
     """Draws latency by percentile. Each further nine gets the same width, so that the tail is visible."""
     top = 1.05 * max(max(values, default=0) for values in curves.values()) or 1.0
-    scale = charts.ChartScale(seconds=3.05, period=1, top=top, text=figure)
+    last = RANKS[min(max(2, *map(len, curves.values())), len(RANKS)) - 1]
+    scale = charts.ChartScale(seconds=-1.02 * log10(1 - last / 100), period=1, top=top, text=figure)
 
     def x(rank: float) -> float:
         return round(scale.x_coordinate(-log10(1 - rank / 100)), 1)
 
     shapes = [
         f'<text class="time" x="{x(rank)}" y="{charts.HEIGHT - 6}">p{rank}</text>'
-        for rank in (50, 90, 99, 99.9)
+        for rank in sorted({50, 90, 99, last})
+        if rank <= last
     ]
     for tick in charts.compute_numeric_axis_ticks(top, 4):
         y = scale.y_coordinate(tick)
-        shapes.append(f'<path class="grid" d="M{x(0)} {y:.1f}H{x(RANKS[-1])}"/>')
+        shapes.append(f'<path class="grid" d="M{x(0)} {y:.1f}H{x(last)}"/>')
         shapes.append(f'<text class="value" x="{x(0) - 6}" y="{y + 4:.1f}">{figure(tick)}</text>')
     legend = ""
     for side, values in curves.items():

@@ -12,9 +12,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-
-class BenchmarkError(Exception):
-    """Raised if a benchmark can't run, or if its run is invalid. The message gives the reason."""
+from kube.bench.errors import BenchmarkError
 
 
 class BenchmarkRow(Struct, frozen=True):
@@ -53,6 +51,8 @@ def run_benchmark(
     up: str | Sequence[str] | None = None,
     kubeconfig: str | os.PathLike[str] | None = None,
     context: str | None = None,
+    namespace: str | None = None,
+    allow: str | Sequence[str] = (),
     yes: bool = False,
     results: str | os.PathLike[str] | None = None,
 ) -> BenchmarkResult:
@@ -73,6 +73,8 @@ def run_benchmark(
             "up": up if up is None or isinstance(up, str) else shlex.join(up),
             "kubeconfig": None if kubeconfig is None else Path(kubeconfig).expanduser(),
             "context": context,
+            "namespace": namespace,
+            "allow": (allow if isinstance(allow, str) else ",".join(allow)) or None,
             "results": Path(results or scratch).expanduser(),
             "output": "json",
         }

@@ -1,6 +1,9 @@
 """The results of a benchmark, in the schema of its JSON file."""
 
+import re
 import statistics
+from collections.abc import Sequence
+from html import escape
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
@@ -30,6 +33,8 @@ class Row(Struct):
     """Selects the row's colour in a chart that compares two sides."""
     is_detail: bool = False
     """The row only explains the others, so a change in it is neither better nor worse."""
+    too_few_values: int = 0
+    """The number of values, if it is too low for this percentile. The row is then their maximum, and is not shown."""
 
     @property
     def median(self) -> float:
@@ -45,6 +50,8 @@ class Timeline(Struct):
     """Seconds."""
     series: dict[str, list[float]]
     is_stacked: bool = False
+    marks: dict[str, float] = {}
+    """The second at which each step began."""
 
 
 class Threshold(Struct):
@@ -81,6 +88,10 @@ class Result(Struct, kw_only=True):
     """The outcome of each threshold."""
     invalid: list[str] = []
     """The reasons why the run is invalid."""
+    facts: dict[str, str] = {}
+    """What `kube bench run` measured, such as the workload and the nodes."""
+    steps: dict[str, str] = {}
+    """The load of each step, by the prefix of its rows."""
     alternation: str = ""
     """An ID that two results share if they were measured by turns. Their samples are then pairs."""
 
@@ -108,12 +119,15 @@ class Result(Struct, kw_only=True):
             holds = row.median >= each.limit if each.is_minimum else row.median <= each.limit
             limit = f"{'at least' if each.is_minimum else 'at most'} {with_unit(each.limit, row.unit)}"
             text = f"{row.name} is {with_unit(row.median, row.unit)}, and must be {limit}"
+            if row.too_few_values:
+                text += f" (judged by the maximum: a sample of {row.too_few_values} is too small for that percentile)"
             checks.append(Check("holds" if holds else "fails", text))
         return checks
 
     def statements(self) -> list[str]:
         """Returns the lines that stand beside the table: the server, the thresholds, and what is invalid."""
         return [
+            *(f"{key}: {value}" for key, value in self.facts.items()),
             *(f"Server {key}: {value}" for key, value in self.server.items()),
             *(f"{each.outcome.capitalize()}: {each.text}" for each in self.checks),
             *(f"Invalid: {why}" for why in self.invalid),
@@ -129,7 +143,7 @@ def with_unit(value: float, unit: str) -> str:
     return figure(value) + ("/s" if unit == "1/s" else f" {unit}")
 
 
-def percentile(values: list[float], rank: int) -> float:
+def percentile(values: Sequence[float], rank: int) -> float:
     """The smallest value that ``rank`` percent of the values do not exceed."""
     return sorted(values)[(len(values) * rank + 99) // 100 - 1]
 
@@ -142,6 +156,12 @@ def as_text(table: list[list[str]]) -> str:
     )
 
 
+def escape_markdown(text: str) -> str:
+    """Also defuses what GitHub adds to Markdown: bare links, mentions, emoji and math."""
+    text = re.sub(r"[\\`*_\[\]|~#$]|:(?=\S)|(?<=www)\.", r"\\\g<0>", " ".join(text.split()))
+    return escape(text, quote=False).replace("@", "@&#8203;")
+
+
 def as_markdown(table: list[list[str]]) -> str:
-    headings, *rows = (f"| {' | '.join(cells)} |\n" for cells in table)
+    headings, *rows = (f"| {' | '.join(map(escape_markdown, cells))} |\n" for cells in table)
     return "".join([headings, "|---" * len(table[0]), "|\n", *rows])

@@ -13,34 +13,31 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from benchmarks.results import Threshold
-from benchmarks.workload import rows
-from benchmarks.workload.definition import Step, Workload, WorkloadFile
-from benchmarks.workload.templates import COPY, CRD, SCALABLE, Source
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFile, ConfigFileError, suggest_name
-from kube.apimachinery.quantity import parse_quantity
+from kube.bench import rows
+from kube.bench.definition import Step, Workload, WorkloadFile
+from kube.bench.inputs.applications import add_namespaces, can_exist_only_once, describe_broken_references
+from kube.bench.inputs.exports import SUCCESSORS, select_installed_objects, without_nulls
+from kube.bench.inputs.sources import COPY, CRD, RUN, SCALABLE, Source, count_kinds
+from kube.bench.reporting.results import Threshold
 from kube.client.documents import DocumentError, parse_manifest_documents
-from kube.kubelet.config import DEFAULT_CAPACITY
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.sdk.sources import ManifestItem
-from kube.simulation.scenario.inputs.definition import Manifest
 from kube.simulation.scenario.inputs.manifest_files import decode_item, iter_manifest_items
 from kube.simulation.scenario.inputs.values import decode_custom_value
 
 FILES = Path(__file__).with_name("files")
 SHIPPED = ("pod-density", "deployments", "churn", "crd-scale")
 MOST_ARRIVALS = 10_000_000
-_OPTIONAL_MAPS = ("metadata", "labels", "matchLabels", "spec", "template", "jobTemplate")
-HEADROOM = 1.3
-"""A rolling update needs room for a quarter more pods."""
 
 
 class Plan:
     """A checked workload file, in which every step has a name and a count. Raises ConfigFileError.
 
-    The keyword arguments replace the fields of the same names in every workload or step.
+    ``data`` is the content of a pipe, and ``namespace`` an existing namespace to run in. The other keyword arguments
+    replace the fields of the same names in every workload or step.
     """
 
     def __init__(
@@ -51,26 +48,39 @@ class Plan:
         until: str | None = None,
         rate: float | None = None,
         timeout: float | None = None,
+        namespace: str | None = None,
+        data: bytes | None = None,
     ) -> None:
         self.path = FILES / f"{path}.yaml" if str(path) in SHIPPED and not path.is_file() else path
         self.notes: list[str] = []
+        self.namespace = namespace
         self.namespaces: set[str] = set()
+        """The namespaces of the manifests that the run's one namespace replaces."""
+        self.namespace_labels: dict[str, str] = {}
         self._table = build_builtin_resource_table()
-        document = _open(self.path)
+        document = _open(self.path, data)
+        self._is_manifest = isinstance(document, _ManifestAsWorkloadFile)
+        self._piped_manifest = data if self._is_manifest else None
         self.error_at = document.error_at
         self.file = document.decode(WorkloadFile, decode_custom_value)
         written = document.decode(dict[str, Any])
         self.simulation = {key: written[key] for key in ClusterScript.__struct_fields__ if written.get(key)}
         """The fields for `kube up --simulation`."""
-        self.setup = self._read_objects(self.file.setup, ("setup",), "setup") if self.file.setup else []
+        setup = self._read_objects(self.file.setup, ("setup",), "setup") if self.file.setup else []
+        self.setup = self._merge_namespaces(setup)
+        _reject_duplicates(self.setup)
+        for source in self.setup:
+            source.is_singleton = True
         self.workloads: dict[str, Workload] = {}
         self.sources: dict[str, list[Source]] = {}
-        for index, each in enumerate(self.file.workloads):
+        for index, workload in enumerate(self.file.workloads):
             place = ("workloads", index)
-            self._add_workload(self._override(each, place, count=count, until=until), place)
+            self._add_workload(self._override(workload, place, count=count, until=until), place)
         self.steps: list[Step] = []
         self._existing: Counter[str] = Counter()
-        usual = [Step(**{action: name}) for action in ("create", "delete") for name in self.workloads]
+        usual = [Step(create=name) for name in self.workloads] + [
+            Step(delete=name) for name in self.workloads
+        ]
         for index, each in enumerate(self.file.steps or usual):
             place = ("steps", index)
             if count and each.create and (isinstance(each.count, int) or each.has_last_arrival):
@@ -83,11 +93,14 @@ class Plan:
             if name not in self._existing:
                 raise self.error_at(("workloads", index), f"no step creates {name}")
         self.thresholds = list(self._resolve_expectations())
-
-    @property
-    def digest(self) -> str:
+        self.digest = self._compute_digest()
         """Equal for two plans that put the same load on a cluster."""
-        trees = [[each.tree for each in sources] for sources in (self.setup, *self.sources.values())]
+
+    def _compute_digest(self) -> str:
+        trees = [[each.tree for each in self.all_sources if each.is_singleton]]
+        trees += [
+            [each.tree for each in sources if not each.is_singleton] for sources in self.sources.values()
+        ]
         waits = [(each.until, each.watch) for each in self.workloads.values()]
         content = msgspec.json.encode(
             [trees, waits, self.steps, self.simulation], enc_hook=float, order="sorted"
@@ -96,7 +109,9 @@ class Plan:
 
     def find_object(self, workload: str, reference: str = "") -> Source | None:
         """Without a reference, returns the main object: the first with pods, or else the first custom resource."""
-        sources = self.sources[workload]
+        sources = [
+            each for each in self.sources[workload] if not each.is_singleton and not each.is_scaffolding
+        ]
         if reference:
             return next(
                 (
@@ -106,16 +121,45 @@ class Plan:
                 ),
                 None,
             )
-        return max(sources, key=lambda each: (each.has_pods, each.is_custom))
+        return max(sources, key=lambda each: (each.has_pods, each.is_custom), default=None)
 
-    def count_nodes(self) -> int:
-        """Returns a number of simulated nodes that has room for all pods."""
-        needed = sum(_share_of_node(each) for each in self.setup if each.has_pods)
-        for name, sources in self.sources.items():
-            copies = sum(step.count for step in self.steps if step.create == name)
-            replicas = max((step.replicas for step in self.steps if step.scale == name), default=0)
-            needed += copies * sum(_share_of_node(each, replicas) for each in sources if each.has_pods)
-        return max(3, ceil(HEADROOM * needed))
+    @property
+    def all_sources(self) -> list[Source]:
+        return [*self.setup, *(each for sources in self.sources.values() for each in sources)]
+
+    def has_namespaces(self, workload: str) -> bool:
+        """Returns whether each copy gets namespaces of its own."""
+        return self.workloads[workload].copies == "namespaces"
+
+    def count_copies(self, workload: str) -> int:
+        """Does not count the replacements of a churn step."""
+        return sum(step.total for step in self.steps if step.create == workload)
+
+    def describe_workload(self, name: str) -> str:
+        copies = self.count_copies(name)
+        kinds = count_kinds(each for each in self.sources[name] if not each.is_singleton)
+        layout = "a namespace for each copy" if self.has_namespaces(name) else "numbered names"
+        return f"{copies:,} {'copy' if copies == 1 else 'copies'} of {kinds}, with {layout}"
+
+    def describe_unknown_effects(self) -> list[str]:
+        kinds = ", ".join(sorted({each.kind for each in self.all_sources if each.is_custom}))
+        return (
+            [f"These custom resources are of unknown effect, which is up to their operators: {kinds}."]
+            if kinds
+            else []
+        )
+
+    def preview(self) -> str:
+        """Returns what the user is asked to confirm."""
+        lines = [
+            f"Each run creates and removes{f' in the namespace {self.namespace}' if self.namespace else ''}:"
+        ]
+        lines += [f"  {self.describe_workload(name)}" for name in self.workloads]
+        if churned := sum(step.total for step in self.steps if step.churn):
+            lines.append(f"  {churned:,} more copies, which replace others")
+        if once := count_kinds(each for each in self.all_sources if each.is_singleton):
+            lines.append(f"  once, unless they exist: {once}")
+        return "\n".join([*lines, *self.describe_unknown_effects(), ""])
 
     def _override(self, entry: Any, place: config_files.Path, **fields: Any) -> Any:
         given = {name: value for name, value in fields.items() if value}
@@ -124,10 +168,11 @@ class Plan:
         except ValueError as error:
             raise self.error_at(place, str(error)) from None
 
-    def _read_objects(self, manifest: Manifest, place: config_files.Path, default_name: str) -> list[Source]:
+    def _read_objects(self, manifest: Any, place: config_files.Path, default_name: str) -> list[Source]:
         sources: list[Source] = []
-        for inner, item in iter_manifest_items(manifest, place, self.path.parent, self.error_at):
-            if self._table.by_api_version(*item.type):
+        for inner, written in iter_manifest_items(manifest, place, self.path.parent, self.error_at):
+            item = self._replace_removed_version(written)
+            if resource := self._table.by_api_version(*item.type):
                 decode_item(item, inner, self._table, self.error_at)
             error_at = partial(self._error_in_object, item, inner)
             try:
@@ -135,15 +180,30 @@ class Plan:
             except msgspec.ValidationError as error:
                 raise error_at(("metadata",), str(error)) from None
             name = metadata.name or metadata.generate_name.rstrip("-") or default_name
-            source = Source(_without_nulls(item.tree), name, error_at)
-            if namespace := name if source.kind == "Namespace" else metadata.namespace:
-                self.namespaces.add(namespace)
-                self.notes.append(f"The run's own namespace takes the place of {namespace}.")
-            if any(each.reference == source.reference for each in sources):
-                raise error_at(("metadata", "name"), f"{source.reference} would be in one namespace twice")
-            if source.kind != "Namespace":
-                sources.append(source)
-        return sorted(sources, key=lambda each: (each.kind != CRD, each.has_pods))
+            is_namespaced = resource is None or resource.namespaced
+            namespace = (metadata.namespace or "") if is_namespaced else ""
+            sources.append(Source(without_nulls(item.tree), name, error_at, namespace, is_namespaced))
+        return sorted(select_installed_objects(sources, self.notes), key=_creation_order)
+
+    def _replace_removed_version(self, item: ManifestItem) -> ManifestItem:
+        if successor := SUCCESSORS.get(item.type):
+            version, kind = item.type
+            self.notes.append(f"Kubernetes has removed {version}, so each {kind} is created as {successor}.")
+            return item._replace(tree={**item.tree, "apiVersion": successor})
+        return item
+
+    def _merge_namespaces(self, sources: list[Source]) -> list[Source]:
+        """Returns the objects for the run's one namespace, which gets the labels of theirs."""
+        for each in sources:
+            if name := each.name if each.kind == "Namespace" else each.namespace:
+                self.namespaces.add(name)
+                place = f"The namespace {self.namespace}" if self.namespace else "The run's own namespace"
+                if name != self.namespace:
+                    self.notes.append(f"{place} takes the place of {name}.")
+            if each.kind == "Namespace":
+                self.namespace_labels |= each.metadata.get("labels") or {}
+            each.namespace = ""
+        return [each for each in sources if each.kind != "Namespace"]
 
     def _error_in_object(
         self, item: ManifestItem, place: config_files.Path, steps: config_files.Path, why: str
@@ -158,18 +218,28 @@ class Plan:
         name = workload.name
         if name in self.workloads:
             raise self.error_at((*place, "name"), f"another workload has the name {name} too")
-        sources = self._read_objects(workload.manifest, (*place, "manifest"), name)
-        if not sources:
-            raise self.error_at(
-                (*place, "manifest"), "it has only Namespaces, but a run works in one of its own"
-            )
-        if any(each.kind != CRD for each in sources):
-            self.setup[:0] = [each for each in sources if each.kind == CRD and COPY not in each.name]
+        sources = self._read_objects(self._piped_manifest or workload.manifest, (*place, "manifest"), name)
+        objects = [each for each in sources if each.kind != "Namespace"]
+        if not objects:
+            raise self.error_at((*place, "manifest"), "it has nothing to copy besides Namespaces")
+        if self.namespace:
+            workload = replace(workload, copies="numbered")
+        elif self._is_manifest and _is_application(objects):
+            workload = replace(workload, copies="namespaces")
+        has_namespaces = workload.copies == "namespaces"
+        sources = add_namespaces(sources) if has_namespaces else self._merge_namespaces(sources)
+        _reject_duplicates(sources)
+        singletons = [each for each in objects if can_exist_only_once(each, keeps_names=has_namespaces)]
+        if len(singletons) < len(objects):
+            for each in singletons:
+                each.is_singleton = True
+        if not has_namespaces:
+            self.notes += describe_broken_references(sources)
         self.workloads[name] = workload
-        self.sources[name] = [each for each in sources if each not in self.setup]
-        if workload.watch and not workload.until:
-            for kind in (each.kind for each in sources if each.is_custom):
-                self.notes.append(f"A {kind} counts as ready when it exists. To wait for more, give --until.")
+        self.sources[name] = sources
+        kinds = count_kinds(each for each in sources if each.is_custom)
+        if kinds and workload.watch and not workload.until:
+            self.notes.append(f"These count as ready when they exist: {kinds}. To wait for more, give --until.")
 
     def _add_step(self, step: Step, place: config_files.Path) -> None:
         name = step.workload
@@ -239,9 +309,9 @@ class Plan:
             if is_rate != (each.min is not None):
                 wanted = "min: 100/s" if is_rate else "max: 5s"
                 raise self.error_at(("expect", index), f"{each.row} takes a limit such as {wanted}")
-            for step in chosen:
-                if each.row in units[step]:
-                    yield Threshold(f"{step}: {each.row}", float(each.min or each.max * 1e3), is_rate)
+            for name in chosen:
+                if each.row in units[name]:
+                    yield Threshold(f"{name}: {each.row}", float(each.min or (each.max or 0) * 1e3), is_rate)
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -249,6 +319,8 @@ class _Metadata(msgspec.Struct, rename="camel"):
     generate_name: str = ""
     namespace: str | None = None
     labels: dict[str, str] | None = None
+    annotations: dict[str, str | None] | None = None
+    owner_references: list[dict[str, Any]] | None = None
 
 
 class _ManifestAsWorkloadFile(ConfigFile):
@@ -260,11 +332,38 @@ class _ManifestAsWorkloadFile(ConfigFile):
         return ConfigFileError("", 0, "", why)
 
 
-def _open(path: Path) -> ConfigFile:
-    if path.is_dir():
+def _creation_order(source: Source) -> tuple[bool, ...]:
+    """A webhook comes after its server, as in most manifests. Before it, it would reject the rest of the copy."""
+    return source.kind != CRD, source.kind.endswith("WebhookConfiguration"), source.has_pods
+
+
+def _is_application(objects: list[Source]) -> bool:
+    """A manifest with placeholders was written for numbered names."""
+    copied = [each for each in objects if each.kind != CRD]
+    return (
+        len(copied) > 1
+        and any(each.is_namespaced for each in copied)
+        and not any(placeholder in str(each.tree) for each in copied for placeholder in (COPY, RUN))
+    )
+
+
+def _reject_duplicates(sources: list[Source]) -> None:
+    seen = set()
+    for each in sources:
+        key = each.tree["apiVersion"], each.reference, each.namespace
+        if key in seen:
+            raise each.error_at(("metadata", "name"), f"{each.reference} would be in one namespace twice")
+        seen.add(key)
+
+
+def _open(path: Path, data: bytes | None) -> ConfigFile:
+    if data is None and path.is_dir():
+        if any(path.glob("[kK]ustomization*")):
+            why = f"it is a kustomization: use kubectl kustomize {path} | kube bench run -"
+            raise ConfigFileError(str(path), 0, "", why)
         return _ManifestAsWorkloadFile(path)
     try:
-        data = path.read_bytes()
+        data = path.read_bytes() if data is None else data
     except OSError as error:
         why = f"cannot read it: {error.strerror}. Name a file, or one of {', '.join(SHIPPED)}"
         raise ConfigFileError(str(path), 0, "", why) from None
@@ -279,30 +378,3 @@ def _open(path: Path) -> ConfigFile:
     if len(trees) > 1:
         raise ConfigFileError(str(path), 0, "", "a workload file is one document: put objects under manifest")
     return ConfigFile(data, str(path))
-
-
-def _without_nulls(tree: Any) -> Any:
-    """Helm's output has empty fields such as ``labels:``, which a server treats as absent."""
-    if isinstance(tree, dict):
-        return {
-            key: _without_nulls(value)
-            for key, value in tree.items()
-            if value is not None or key not in _OPTIONAL_MAPS
-        }
-    return tree
-
-
-def _share_of_node(source: Source, replicas: int = 0) -> float:
-    """Returns how many simulated nodes the pods of an object fill."""
-    spec = source.tree.get("spec", {})
-    pods = max(replicas, spec.get("replicas") or spec.get("parallelism") or 1)
-    containers = spec.get("template", source.tree).get("spec", {}).get("containers") or ()
-    room = int(DEFAULT_CAPACITY["pods"])
-    for name in ("cpu", "memory"):
-        requested = 0
-        for resources in (each.get("resources") or {} for each in containers if each):
-            amounts = (resources.get("limits") or {}) | (resources.get("requests") or {})
-            requested += parse_quantity(str(amounts.get(name) or 0))
-        if requested > 0:
-            room = min(room, parse_quantity(DEFAULT_CAPACITY[name]) // requested)
-    return pods / room if room else 0

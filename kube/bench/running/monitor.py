@@ -1,37 +1,46 @@
 """Keeps an eye on a run: its timeline, and whether the load generator keeps up. Does no I/O."""
 
-from benchmarks.results import Timeline
-from benchmarks.workload.pods import PHASES
+from collections.abc import Callable
+
+from kube.bench.reporting.results import Timeline
+from kube.bench.running.pods import PHASES
 
 MOST_POINTS = 400
 WINDOW_SECONDS = 0.25
 LEAST_IDLE_SHARE = 0.15
 
 
-class PodTimeline:
-    """Samples the number of pods in each phase. The period doubles as the run goes on."""
+class RunTimeline:
+    """Samples the number of pods in each phase, followed by that of ready copies. The period doubles as the run goes on."""
 
     def __init__(self, began: float) -> None:
         self._began = began
         self._period = 0.025
+        self._marks: dict[str, float] = {}
         self._points: list[tuple[int, ...]] = []
 
-    def advance(self, now: float, by_phase: list[int]) -> None:
+    def advance(self, now: float, count: Callable[[], list[int]]) -> None:
         while self._began + self._period * (len(self._points) + 1) <= now:
-            self._points.append(tuple(by_phase))
+            self._points.append(tuple(count()))
             if len(self._points) == MOST_POINTS:
                 del self._points[::2]
                 self._period *= 2
 
-    def build(self, by_phase: list[int]) -> list[Timeline]:
-        """Returns nothing if the run had no pods."""
-        series = dict(zip(PHASES, map(list, zip(*self._points, by_phase, strict=True)), strict=True))
-        if not any(map(any, series.values())):
-            return []
-        stacked = {
-            name: series[name] for name in ("ready", "started", "scheduled", "unscheduled", "terminating")
-        }
-        return [Timeline("Pods by phase", "pods", self._period, stacked, is_stacked=True)]
+    def mark(self, step: str, now: float) -> None:
+        self._marks[step] = now - self._began
+
+    def build(self, counts: list[int]) -> Timeline:
+        """Shows the copies if the run had no pods."""
+        *pods, copies = (
+            [float(each) for each in values] for values in zip(*self._points, counts, strict=True)
+        )
+        if not any(map(any, pods)):
+            return Timeline(
+                "Copies", "copies", self._period, {"ready": copies}, is_stacked=True, marks=self._marks
+            )
+        order = "ready", "started", "scheduled", "unscheduled", "terminating"
+        series = {name: pods[PHASES.index(name)] for name in order}
+        return Timeline("Pods by phase", "pods", self._period, series, is_stacked=True, marks=self._marks)
 
 
 class OverloadDetector:

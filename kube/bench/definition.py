@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct, field
 
+from kube.api.readiness import parse_goal
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.names import name_is_dns_label
 from kube.base.chance import SeededRandom
@@ -25,12 +26,18 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     count: Count = 1
     until: str = ""
     watch: bool = True
+    copies: Literal["numbered", "namespaces"] = "numbered"
 
     def __post_init__(self) -> None:
         for problem in name_is_dns_label(self.name):
             raise FieldError("name", problem)
         if self.until and not self.watch:
             raise FieldError("until", "it can't be checked with watch: false")
+        if self.until:
+            try:
+                parse_goal(self.until)
+            except ValueError as error:
+                raise FieldError("until", str(error)) from None
 
 
 class Readers(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -88,7 +95,13 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def workload(self) -> str:
-        return getattr(self, self.action)
+        return str(getattr(self, self.action))
+
+    @property
+    def total(self) -> int:
+        """The number of arrivals, once a plan has resolved ``count``."""
+        assert isinstance(self.count, int)
+        return self.count
 
     @property
     def is_paced(self) -> bool:
@@ -102,6 +115,18 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def has_last_arrival(self) -> bool:
         given = self.arrivals
         return bool(self.duration or (given and (given.until or (given.burst and not given.every))))
+
+    def describe_load(self) -> str:
+        given = self.arrivals
+        if self.rate:
+            pace = f"at {self.rate:g}/s"
+        elif given and given.poisson:
+            pace = f"at random, {given.poisson:g}/s on average"
+        elif given:
+            pace = f"in bursts of {given.burst or 1}" + (f" every {given.every:g} s" if given.every else "")
+        else:
+            pace = f"with {self.connections} at a time" if self.connections else "at once"
+        return f"{self.total:,} {pace}"
 
     def arrival_times(self, seed: int) -> Iterator[float]:
         """Yields seconds since the start of the step, without regard to ``count``."""

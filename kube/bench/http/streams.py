@@ -5,14 +5,14 @@ from array import array
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from msgspec import DecodeError, Struct
 from msgspec.json import Decoder
 
-from benchmarks.apiserver.connection import Connection, Endpoint
-from benchmarks.apiserver.load import Caller, Generator
-from benchmarks.harness import BenchmarkError
+from kube.bench.errors import BenchmarkError
+from kube.bench.http.connection import Connection, Endpoint
+from kube.bench.http.load import Caller, Generator
 
 T = TypeVar("T")
 WATCH_SECONDS = 30 * 86_400
@@ -21,6 +21,8 @@ RETRY_SECONDS = 1.0
 
 class Metadata(Struct, rename="camel", gc=False):
     name: str = ""
+    namespace: str = ""
+    uid: str = ""
     resource_version: int = 0
 
 
@@ -42,7 +44,7 @@ class Watch(Connection):
     kube-apiserver ends watches during a burst, until its buffers have grown. Such a watch resumes and misses no
     event. One that expires, breaks, or ends without progress raises BenchmarkError.
 
-    ``on_event`` gets the event as ``Event[form]``, its line, and its time.
+    ``on_event`` gets the event as ``form``, its line, and its time.
     """
 
     def __init__(
@@ -52,15 +54,15 @@ class Watch(Connection):
         query: str,
         version: int,
         *,
-        form: type = Object,
-        on_event: Callable[[Event, bytes, float], None] | None = None,
+        form: Any = Event[Object],
+        on_event: Callable[[Event[Any], bytes, float], None] | None = None,
     ) -> None:
         super().__init__(endpoint)
         self.resource = query.partition("?")[0].rpartition("/")[2]
         self.version = version
         self.versions = array("q")
         self.times = array("d")
-        self._decode = Decoder(Event[form], strict=False).decode
+        self._decode = Decoder(form, strict=False).decode
         self._on_event = on_event
         self._is_open = False
         self._rest = b""
@@ -124,17 +126,23 @@ class Call:
     due: float
     latencies: "array[float]"
     on_response: Callable[[bytes, float], None] | None = None
-    allowed: int = 0
-    """An unsuccessful status that is no error."""
+    allowed: tuple[int, ...] = ()
+    """The unsuccessful statuses that are no error."""
+    renewals: int = 0
+    """The endpoint's count when the call was sent."""
+    was_unauthorized: bool = False
 
 
 class Pool:
-    """Connections for calls. Like client-go, it repeats a call that gets 429. Other failures raise BenchmarkError."""
+    """Connections for calls. Like client-go, it repeats a call that gets 429, and renews its credentials
+    after 401. Other failures raise BenchmarkError.
+    """
 
     def __init__(self, generator: Generator, endpoint: Endpoint, size: int) -> None:
         self.free = [Caller(generator, endpoint, self._handle_response) for _ in range(size)]
         self.calls: dict[Caller, Call] = {}
         self.throttled = 0
+        self._endpoint = endpoint
         self._retries: deque[tuple[float, Caller]] = deque()
 
     def send(self, call: Call) -> None:
@@ -153,7 +161,8 @@ class Pool:
 
     def _transmit(self, caller: Caller) -> None:
         call = self.calls[caller]
-        caller.send(call.request, call.due)
+        call.renewals = self._endpoint.renewals
+        caller.send(self._endpoint.reauthorize(call.request) if call.renewals else call.request, call.due)
         if call.on_response is None:
             caller.connection.body = deque(maxlen=4)  # enough for an error, whereas a list can be huge
 
@@ -164,9 +173,17 @@ class Pool:
             self.throttled += 1
             self._retries.append((now + RETRY_SECONDS, caller))
             return
-        if connection.status != self.calls[caller].allowed:
+        call = self.calls[caller]
+        if connection.status == 401 and not call.was_unauthorized:
+            call.was_unauthorized = True
+            if call.renewals == self._endpoint.renewals:
+                self._endpoint.renew_credentials()
+            caller.close()  # a client certificate belongs to the connection
+            self._transmit(caller)
+            return
+        if connection.status not in call.allowed:
             connection.check()
-        call = self.calls.pop(caller)
+        del self.calls[caller]
         call.latencies.append(now - call.due)
         self.free.append(caller)
         if call.on_response:

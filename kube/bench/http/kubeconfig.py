@@ -2,28 +2,45 @@
 
 import asyncio
 import sys
+from collections.abc import Callable
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from benchmarks.apiserver.connection import Endpoint
-from benchmarks.harness import BenchmarkError
 from kube.base.clock import SystemClock
+from kube.bench.errors import BenchmarkError
+from kube.bench.http.connection import Endpoint
+from kube.bench.http.target import record_server
+from kube.bench.reporting import busy
+from kube.bench.reporting.report import Report
 from kube.client.errors import KubeconfigError
 from kube.client.http.identity import AuthHeaders
+from kube.client.kubeconfig.connection import Connection
 from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
 from kube.client.kubeconfig.kubeconfig import load
 from kube.client.tls import create_tls_context
 
 
-def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
-    """Sends nothing, resolves no name and runs no plugin until the user has confirmed. Raises BenchmarkError."""
+def endpoint_of(path: Path, context: str | None, *, ask: bool, preview: Callable[[], str] = str) -> Endpoint:
+    """Sends nothing, resolves no name and runs no plugin until the user has confirmed. Raises BenchmarkError.
+
+    ``preview`` returns what is shown before the question.
+    """
     try:
         connection = load(path).checked_connection(context)
-        if connection.proxy_url:
-            raise BenchmarkError(f"{path} has a proxy-url, but the load generator only connects directly")
-        if ask and not is_loopback(connection.server):
-            confirm(connection.server)
+    except KubeconfigError as error:
+        raise BenchmarkError(str(error)) from None
+    if connection.proxy_url:
+        raise BenchmarkError(f"{path} has a proxy-url, but the load generator only connects directly")
+    if ask and not is_loopback(connection.server):
+        sys.stderr.write(preview())
+        confirm(connection.server)
+    return _authenticate(connection)
+
+
+def _authenticate(connection: Connection) -> Endpoint:
+    try:
         credential = Credential()
         if connection.exec is not None and not connection.has_credentials:
             credential = asyncio.run(ExecPlugin(connection, connection.exec, SystemClock()).get_credential())
@@ -32,7 +49,16 @@ def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
         tls = create_tls_context(connection, *keys) if connection.server.startswith("https:") else None
     except KubeconfigError as error:
         raise BenchmarkError(str(error)) from None
-    return Endpoint(connection.server, tls, tuple(headers), connection.tls_server_name)
+    return Endpoint(
+        connection.server, tls, tuple(headers), connection.tls_server_name, partial(_authenticate, connection)
+    )
+
+
+def record_borrowed_server(report: Report, endpoint: Endpoint) -> None:
+    url = urlsplit(endpoint.url)
+    record_server(report, endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}")
+    if is_loopback(endpoint.url):
+        report.meter.exclude(busy.find_cluster_processes(url.port or 443))
 
 
 def is_loopback(url: str) -> bool:
@@ -45,12 +71,10 @@ def is_loopback(url: str) -> bool:
 
 def confirm(url: str) -> None:
     """Raises BenchmarkError unless the user confirms."""
-    print(
+    sys.stderr.write(
         f"{url} is not on this machine. The benchmark sends it thousands of requests as fast as it can,\n"
-        "which slows the cluster down for everyone who uses it. Go on? [y/N] ",
-        end="",
-        file=sys.stderr,
-        flush=True,
+        "which slows the cluster down for everyone who uses it. Go on? [y/N] "
     )
+    sys.stderr.flush()
     if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
         raise BenchmarkError("nothing was sent; answer y, or give --yes, to load this server")

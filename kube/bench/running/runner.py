@@ -13,19 +13,23 @@ from urllib.parse import quote
 
 import msgspec
 
-from benchmarks.apiserver.load import BUSY, BUSY_ALONE, Generator
-from benchmarks.apiserver.target import Target
-from benchmarks.harness import BenchmarkError
-from benchmarks.workload.definition import Step
-from benchmarks.workload.monitor import OverloadDetector, PodTimeline
-from benchmarks.workload.observer import Observer, Operation, Tracked
-from benchmarks.workload.plan import Plan
-from benchmarks.workload.pods import PHASES, PodList
-from benchmarks.workload.preparation import Preparation, Template, removing_cluster_objects
-from benchmarks.workload.rows import COPY_GONE, COPY_READY, WATCH_LAG, Measurement
-from benchmarks.workload.streams import Call, Pool, decode_object
-from benchmarks.workload.templates import ARRIVAL, COPY
 from kube.apimachinery.config_files import ConfigFileError
+from kube.bench.definition import Step
+from kube.bench.errors import BenchmarkError, NotReadyError
+from kube.bench.http.connection import APPLY_PATCH
+from kube.bench.http.load import BUSY, BUSY_ALONE, Generator
+from kube.bench.http.streams import Call, Pool, decode_object
+from kube.bench.http.target import RunTarget
+from kube.bench.inputs.plan import Plan
+from kube.bench.inputs.sources import ARRIVAL, COPY
+from kube.bench.rows import WATCH_LAG, Measurement
+from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.discovery import Discovery
+from kube.bench.running.monitor import OverloadDetector, RunTimeline
+from kube.bench.running.observer import Observer, Tracked
+from kube.bench.running.operations import Operation
+from kube.bench.running.pods import PHASES, Key, PodList
+from kube.bench.running.preparation import Preparation, Template
 
 CONNECTIONS = 64
 READER_CONNECTIONS = 16
@@ -43,14 +47,19 @@ class Run:
         self.prepared = prepared
         self.progress = progress
         self.observer = Observer(generator, prepared)
-        self.timeline = PodTimeline(time.perf_counter())
+        self.timeline = RunTimeline(time.perf_counter())
         self.copies: dict[str, deque[int]] = defaultdict(deque)
         """The numbers of each workload's copies that no operation is working on."""
         self.numbers = itertools.count()
 
+    def count_states(self) -> list[int]:
+        return [*self.observer.pods.by_phase, sum(map(len, self.copies.values()))]
+
     def measure(self, step: Step) -> Measurement:
         """Raises BenchmarkError with the reason if the step is invalid."""
+        self.observer.pods.start_step()
         running = _StepRun(self, step)
+        self.timeline.mark(step.name, self.generator.began)
         try:
             measurement = running.measure()
         except BenchmarkError as error:
@@ -61,11 +70,11 @@ class Run:
 
 
 @contextmanager
-def start_run(plan: Plan, target: Target) -> Iterator[Run]:
-    """For benchmarks that choose the steps themselves. Raises BenchmarkError."""
-    with removing_cluster_objects(target) as cluster_scoped, Generator(target.pids) as generator:
+def start_run(plan: Plan, target: RunTarget) -> Iterator[Run]:
+    """For benchmarks that create the namespace and choose the steps themselves. Raises BenchmarkError."""
+    with Cleanup(target) as cleanup, Generator(target.pids) as generator:
         try:
-            prepared = Preparation(plan, target, cluster_scoped)
+            prepared = Preparation(plan, target, Discovery(plan, target), cleanup, has_namespace=True)
         except ConfigFileError as error:
             raise BenchmarkError(str(error)) from None
         yield Run(generator, prepared)
@@ -86,27 +95,26 @@ class _StepRun:
         self._measurement = Measurement()
         self._observer.measurement = self._measurement
 
-        self._pool = Pool(run.generator, self._endpoint, min(step.connections or CONNECTIONS, step.count))
+        self._pool = Pool(run.generator, self._endpoint, min(step.connections or CONNECTIONS, step.total))
         self._reads = {verb: 0 for verb in ("get", "list") if getattr(step.readers, verb)}
         self._reads_end = inf
         self._readers = {
             verb: Pool(run.generator, self._endpoint, READER_CONNECTIONS) for verb in self._reads
         }
         self._pools = [self._pool, *self._readers.values()]
-        self._watchers = (
-            self._observer.open_watches(self._main.collection, step.watchers) if step.watchers else []
-        )
+        self._watchers = self._observer.open_watches(self._main.query, step.watchers) if step.watchers else []
 
-        self._arrivals = itertools.islice(step.arrival_times(run.prepared.plan.file.seed), step.count)
+        self._arrivals = itertools.islice(step.arrival_times(run.prepared.plan.file.seed), step.total)
         self._next_arrival = next(self._arrivals)
         self._started = 0
         self._finished = 0
         self._open_operations = 0
         self._readable = self._copies[-1] if self._copies else None
         self._writes: dict[str, dict[int, float]] = defaultdict(dict)
-        """When each write was sent, by collection and resulting version."""
+        """When each write was sent, by query and resulting version."""
         self._unchanged = 0
         self._was_queued = False
+        self._earlier_renewals = self._endpoint.renewals
         self._earlier_resumptions = self._count_resumptions()
 
         run.generator.start_clock()
@@ -118,12 +126,12 @@ class _StepRun:
     def measure(self) -> Measurement:
         step = self._step
         measurement = self._measurement
-        self._wait(lambda: self._finished == step.count and self._is_idle)
-        sample = self._run.generator.sample(step.count, measurement.times[f"{step.action} latency"])
+        self._wait(lambda: self._finished == step.total and self._is_idle)
+        sample = self._run.generator.sample(step.total, measurement.times[f"{step.action} latency"])
         self._reads_end = time.perf_counter()
         self._catch_up()
         # At a steady rate, n arrivals span only n - 1 intervals, which would overstate the throughput.
-        seconds = max(measurement.last_progress - self._began, step.count / (step.rate or inf))
+        seconds = max(measurement.last_progress - self._began, step.total / (step.rate or inf))
         sample.generator *= sample.seconds / seconds
         sample.seconds = seconds
         sample.most = BUSY_ALONE if step.connections == 1 else BUSY
@@ -146,25 +154,24 @@ class _StepRun:
 
     @property
     def _is_idle(self) -> bool:
-        return not self._open_operations and self._observer.pods.is_settled
+        return not self._open_operations and self._observer.is_settled
 
     def _wait(self, is_done: Callable[[], object]) -> None:
         generator = self._run.generator
-        pods = self._observer.pods
         now = time.perf_counter()
         self._waiting_since = now
         while not is_done():
-            if self._started < self._step.count and self._is_idle:
+            if self._started < self._step.total and self._is_idle:
                 self._waiting_since = now  # the pause before an arrival is not the cluster's
             elif now - max(self._measurement.last_progress, self._waiting_since) > self._step.timeout:
-                raise BenchmarkError(self._explain_timeout())
-            for pool in self._pools:
+                raise self._explain_timeout()
+            for pool in (*self._pools, self._observer.owners.pool):
                 pool.send_retries(now)
             wake = min(self._start_due_operations(), self._send_due_reads(now), now + TICK_SECONDS)
             generator.poll(max(wake - time.perf_counter(), 0))
             now = time.perf_counter()
             self._overload.advance(now, generator.idle)
-            self._run.timeline.advance(now, pods.by_phase)
+            self._run.timeline.advance(now, self._run.count_states)
             if self._run.progress and now - self._last_shown > PROGRESS_SECONDS:
                 self._last_shown = now
                 self._run.progress(self._describe_progress())
@@ -195,10 +202,10 @@ class _StepRun:
 
     def _open_operation(self, verb: str, copy: int, due: float) -> Operation:
         self._open_operations += 1
-        operation = Operation(verb, copy, due, 1, self._end_operation)
-        if verb == "delete":
-            self._observer.expect_no_pods(operation)
-        elif verb == "create" and not self._is_watched:
+        operation = Operation(verb, copy, due, self._measurement, self._end_operation)
+        if self._is_watched and verb != "get":
+            self._observer.pods.start_operation(operation)
+        elif verb == "create":
             self._observer.ignored_copies.add(str(copy))
         return operation
 
@@ -208,24 +215,24 @@ class _StepRun:
         template = templates[0]
         request = self._build_request(verb, template, operation.copy)
         tracked = None
-        if self._is_watched and verb != "get":
-            # An object can remove itself, as a Job with ttlSecondsAfterFinished does.
-            is_gone = (
-                verb == "delete"
-                and template.name_of(operation.copy) not in self._observer.objects[template.collection]
-            )
-            if not is_gone:
-                tracked = self._observer.expect(operation, template, time.perf_counter())
+        if self._is_watched and verb != "get" and not template.source.is_scaffolding:
+            tracked = self._observer.expect(operation, template, time.perf_counter())
         on_response = partial(self._handle_response, operation, templates[1:], tracked)
         latencies = self._measurement.times[f"{verb} latency"]
-        self._pool.send(Call(request, due, latencies, on_response, allowed=404 if verb == "delete" else 0))
+        self._pool.send(
+            Call(request, due, latencies, on_response, allowed=(404,) if verb == "delete" else ())
+        )
 
     def _build_request(self, verb: str, template: Template, copy: int) -> bytes:
+        path = template.path_of(copy)
         if verb == "create":
-            return self._endpoint.request("POST", template.collection, self._fill(template.body, copy))
-        path = f"{template.collection}/{template.name_of(copy)}"
-        if verb == "patch":
-            patch = self._patch
+            body = self._fill(template.body, copy)
+            if template.source.namespace and template.source.is_scaffolding:  # a controller creates it too
+                return self._endpoint.request(
+                    "PATCH", f"{path}?fieldManager=kube-bench&force=true", body, APPLY_PATCH
+                )
+            return self._endpoint.request("POST", path.rpartition("/")[0], body)
+        if verb == "patch" and (patch := self._patch):
             return self._endpoint.request(
                 "PATCH", path + patch.suffix, self._fill(patch.body, copy), patch.content_type
             )
@@ -248,7 +255,7 @@ class _StepRun:
         if tracked and operation.verb != "delete":
             tracked.awaited = decode_object(body).metadata.resource_version
             if tracked.awaited > tracked.version_when_sent:
-                self._writes[tracked.template.collection][tracked.awaited] = tracked.sent
+                self._writes[tracked.template.query][tracked.awaited] = tracked.sent
             else:
                 self._unchanged += 1
             tracked.settle(now)
@@ -267,9 +274,7 @@ class _StepRun:
         self._open_operations -= 1
         self._measurement.last_progress = now
         if self._is_watched and operation.verb != "get":
-            self._measurement.times[COPY_GONE if operation.verb == "delete" else COPY_READY].append(
-                now - operation.due
-            )
+            operation.extend_to(now)
         if operation.verb in ("create", "patch"):
             self._copies.append(operation.copy)
         if operation.verb == "create" or not self._step.churn:
@@ -289,14 +294,12 @@ class _StepRun:
                     break
                 self._reads[verb] += 1
                 if verb == "list":
-                    request = self._endpoint.request(
-                        "GET", self._run.prepared.build_query(self._main.collection)
-                    )
+                    request = self._endpoint.request("GET", self._main.query)
                 elif self._readable is None:
                     continue
                 else:
                     request = self._build_request("get", self._main, self._readable)
-                pool.send(Call(request, due, self._measurement.times[f"{verb} latency"], allowed=404))
+                pool.send(Call(request, due, self._measurement.times[f"{verb} latency"], allowed=(404,)))
         return wake
 
     def _catch_up(self) -> None:
@@ -304,13 +307,13 @@ class _StepRun:
         if self._is_watched and any(each.source.kind != "Pod" for each in self._templates):
             self._wait_for_listed_pods()
         if self._watchers:
-            version = self._observer.watches[self._main.collection].version
+            version = self._observer.watches[self._main.query].version
             for watcher in self._watchers:
-                self._wait(lambda watcher=watcher: watcher.version >= version)
+                self._wait(partial(lambda watch: watch.version >= version, watcher))
         self._send_due_reads(inf)
         while any(pool.calls for pool in self._readers.values()):
             answered = self._count_responses()
-            self._wait(lambda answered=answered: self._count_responses() > answered)
+            self._wait(partial(lambda count: self._count_responses() > count, answered))
             self._send_due_reads(inf)
 
     def _count_responses(self) -> int:
@@ -318,30 +321,34 @@ class _StepRun:
 
     def _wait_for_listed_pods(self) -> None:
         """A Deployment's watch can report it ready before the watch of pods has reported its pods."""
-        path = self._run.prepared.target.pods
+        path = self._run.prepared.pod_query
         pods = self._observer.pods
         removed = dict(pods.records)
         version = 0
         token = ""
         bodies: list[bytes] = []
         while True:
-            request = self._endpoint.request("GET", f"{path}?limit=500&continue={quote(token, safe='')}")
+            request = self._endpoint.request("GET", f"{path}limit=500&continue={quote(token, safe='')}")
             self._pool.send(Call(request, 0, array("d"), lambda body, _: bodies.append(body)))
             self._wait(lambda: bodies)
             page = msgspec.json.decode(bodies.pop(), type=PodList, strict=False)
             for pod in page.items:
-                removed.pop(pod.metadata.name, None)
+                removed.pop(pod.metadata.key, None)
                 version = max(version, pod.metadata.resource_version)
             if not (token := page.metadata.next_page):
                 break
-        for name, record in removed.items():
-            self._wait(lambda name=name, record=record: pods.records.get(name) is not record)
-        self._wait(lambda: self._observer.watches[path].version >= version and pods.is_settled)
+
+        def is_forgotten(key: Key) -> bool:
+            return pods.records.get(key) is not removed[key]
+
+        for key in removed:
+            self._wait(partial(is_forgotten, key))
+        self._wait(lambda: self._observer.watches[path].version >= version and self._observer.is_settled)
 
     def _measure_watch_lag(self) -> None:
-        extra = [(self._main.collection, watcher) for watcher in self._watchers]
-        for collection, watch in (*self._observer.watches.items(), *extra):
-            writes = self._writes[collection]
+        extra = [(self._main.query, watcher) for watcher in self._watchers]
+        for query, watch in (*self._observer.watches.items(), *extra):
+            writes = self._writes[query]
             lags = [
                 arrived - writes[version]
                 for version, arrived in zip(watch.versions, watch.times, strict=True)
@@ -362,8 +369,14 @@ class _StepRun:
             yield "the server answered requests with 429. They were repeated, and their times include that."
         if self._count_resumptions() > self._earlier_resumptions:
             yield "the server ended a watch. It resumed and missed no event, and the times include that delay."
+        if unowned := self._measurement.unowned_pods:
+            yield f"{unowned:,} pods have no owner that leads to a copy, so the times of copies leave them out."
+        if self._main.source.is_custom and self._main.goal and set(self._step.body or ()) == {"metadata"}:
+            yield "a patch of metadata starts no new generation, so the times leave out the operator's reaction."
+        if self._endpoint.renewals > self._earlier_renewals:
+            yield "the credentials expired and were renewed, and the times include that."
         if self._unchanged:
-            yield f"{self._unchanged:,} of {self._step.count:,} patches changed nothing."
+            yield f"{self._unchanged:,} of {self._step.total:,} patches changed nothing."
         if self._was_queued and self._step.is_paced:
             yield "arrivals had to wait for a free connection or a ready copy, and their times include that."
         if self._overload.seconds:
@@ -372,15 +385,16 @@ class _StepRun:
     def _describe_progress(self) -> str:
         counts = zip(self._observer.pods.by_phase, PHASES, strict=True)
         pods = ", ".join(f"{count:,} {phase}" for count, phase in counts if count)
-        done = f"{self._step.name} {self._finished:,}/{self._step.count:,}"
+        done = f"{self._step.name} {self._finished:,}/{self._step.total:,}"
         return f"{done}; pods: {pods}" if pods else done
 
-    def _explain_timeout(self) -> str:
+    def _explain_timeout(self) -> NotReadyError:
         if unanswered := len(self._pool.calls):
-            reasons = [f"{unanswered} requests have no response, or only 429"]
+            cause = NotReadyError(f"{unanswered} requests have no response, or only 429")
         else:
-            reasons = self._observer.explain() or ["a watcher or a reader is still waiting for the server"]
-        return (
-            f"{self._finished:,} of {self._step.count:,} copies were done when nothing had advanced for "
-            f"{self._step.timeout:g} s (--timeout): {'; '.join(reasons)}"
+            cause = self._observer.explain()
+        message = (
+            f"{self._finished:,} of {self._step.total:,} copies were done when nothing had advanced for "
+            f"{self._step.timeout:g} s (--timeout): {cause}"
         )
+        return NotReadyError(message, cause.namespace, cause.reference)

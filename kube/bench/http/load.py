@@ -4,19 +4,16 @@ import gc
 import selectors
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Self
 
-from benchmarks.apiserver.connection import TIMEOUT, Connection, Endpoint
-from benchmarks.harness import BenchmarkError, Report
-from benchmarks.processes import processor_seconds
-from benchmarks.results import GENERATOR_CHART, percentile
-
-try:
-    from kube.base.process import descriptors
-except ImportError:  # the module's location before release 0.5.0, for --against
-    from kube.base import descriptors
+from kube.base.process.descriptors import raise_open_file_limit
+from kube.bench.errors import BenchmarkError
+from kube.bench.http.connection import TIMEOUT, Connection, Endpoint
+from kube.bench.processes import processor_seconds
+from kube.bench.reporting.report import Report
+from kube.bench.reporting.results import GENERATOR_CHART, percentile
 
 TIMER_RESOLUTION = 0.001
 BUSY = 0.85
@@ -34,7 +31,7 @@ class Sample:
 
     count: int = 0
     seconds: float = 0.0
-    latencies: list[float] = field(default_factory=list)
+    latencies: Sequence[float] = field(default_factory=list)
     server: float | None = None
     """The server's CPU time, if known."""
     generator: float = 0.0
@@ -84,7 +81,7 @@ class Generator:
         """The seconds spent waiting for data, without the time by which a wait overran its timeout."""
 
     def __enter__(self) -> Self:
-        descriptors.raise_open_file_limit()
+        raise_open_file_limit()
         gc.disable()
         return self
 
@@ -122,7 +119,9 @@ class Generator:
         self._server = processor_seconds(self._pids) if self._pids else None
         self._own, self.began = time.process_time(), time.perf_counter()
 
-    def sample(self, count: int, latencies: list[float], until: tuple[float, float] | None = None) -> Sample:
+    def sample(
+        self, count: int, latencies: Sequence[float], until: tuple[float, float] | None = None
+    ) -> Sample:
         """Returns the phase since ``start_clock``.
 
         ``until`` is its end as ``perf_counter`` and ``process_time`` values, and defaults to now.
@@ -137,7 +136,7 @@ class Generator:
 class Caller:
     """A connection with one request in flight at a time. Calls ``on_answer`` with itself when it is free again.
 
-    If the server closes the connection while it is idle, the next request opens a new one.
+    If the server closes the connection while it is idle, or with a response, the next request opens a new one.
     """
 
     def __init__(
@@ -165,7 +164,8 @@ class Caller:
             self._is_closed = True
 
     def _receive(self) -> None:
-        if self.connection.status:  # no response is due, so the server's idle timeout has passed
+        was_answered = bool(self.connection.status)
+        if was_answered:  # no response is due, so the server's idle timeout has passed
             self.close()
             return
         try:
@@ -176,6 +176,8 @@ class Caller:
             self.close()  # the same, before the first request
         if self.connection.status and self._is_waiting:
             self._is_waiting = False
+            if not self.connection.is_reusable:
+                self.close()
             self._on_answer(self)
 
 

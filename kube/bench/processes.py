@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.harness import BenchmarkError
+from kube.bench.errors import BenchmarkError
 
 SERVER_PYTHON = "KUBE_BENCH_SERVER_PYTHON"
 """The environment variable with which --against runs only the server on another version."""
@@ -42,7 +42,7 @@ def process(command: Sequence[str | Path], log: Path) -> Iterator[subprocess.Pop
     """Runs a process and kills it on exit. Its home is the log's directory, so the user's home stays untouched."""
     with log.open("wb") as output:
         environment = os.environ | {"HOME": str(log.parent)}
-        started = subprocess.Popen(
+        started = subprocess.Popen(  # noqa: S603  # runs a server, without a shell
             command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
         )
     try:

@@ -1,11 +1,13 @@
 """HTTP/1.1 over TLS, with as little work per request as Python allows.
 
-Reading from the socket and decrypting are separate steps, so that `recording.py` can defer decryption.
+Reading from the socket and decrypting are separate steps, so that a benchmark can defer decryption.
 """
 
 import json
+import re
 import socket
 import ssl
+from collections.abc import Callable, MutableSequence
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Any
@@ -13,7 +15,7 @@ from urllib.parse import urlsplit
 
 import httptools
 
-from benchmarks.harness import BenchmarkError
+from kube.bench.errors import BenchmarkError
 
 TIMEOUT = 60.0
 """How long a server may send nothing, in seconds."""
@@ -34,7 +36,7 @@ class RefusedError(BenchmarkError):
         self.message = message
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False)
 class Endpoint:
     """An API server, and the credentials for it."""
 
@@ -42,6 +44,21 @@ class Endpoint:
     tls: ssl.SSLContext | None
     headers: tuple[tuple[str, str], ...] = ()
     server_name: str = ""
+    reload: "Callable[[], Endpoint] | None" = None
+    """Fetches the credentials again."""
+    renewals: int = 0
+
+    def renew_credentials(self) -> None:
+        if self.reload:
+            fresh = self.reload()
+            self.tls = fresh.tls
+            self.headers = fresh.headers
+            self.renewals += 1
+
+    def reauthorize(self, request: bytes) -> bytes:
+        """Puts the current token into a request that was built earlier."""
+        line = f"\r\nAuthorization: {dict(self.headers).get('Authorization')}".encode()
+        return re.sub(rb"\r\nAuthorization: [^\r]*", lambda _: line, request, count=1)
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> bytes:
         """Returns the bytes to send. ``body`` may already be JSON bytes. With ``PROTOBUF``, the response is protobuf too."""
@@ -67,15 +84,22 @@ class Endpoint:
 
     def call(self, method: str, path: str, body: Any = None, *, allowed: int = 0) -> Any:
         """Sends one request on a new connection. Returns None for the status ``allowed``. Raises BenchmarkError."""
-        with closing(Connection(self)) as connection:
-            connection.send(self.request(method, path, body))
-            while not connection.status:
-                connection.receive()
+        connection = self._exchange(method, path, body)
+        if connection.status == 401 and self.reload:
+            self.renew_credentials()
+            connection = self._exchange(method, path, body)
         if connection.status == allowed:
             return None
         connection.check()
         content = b"".join(connection.body)
         return json.loads(content) if content.startswith(b"{") else content
+
+    def _exchange(self, method: str, path: str, body: Any) -> "Connection":
+        with closing(Connection(self)) as connection:
+            connection.send(self.request(method, path, body))
+            while not connection.status:
+                connection.receive()
+        return connection
 
 
 class Connection:
@@ -83,7 +107,8 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.status = 0
-        self.body: list[bytes] = []
+        self.is_reusable = True
+        self.body: MutableSequence[bytes] = []
         self._url = endpoint.url
         self._request = b""
         self._parser = httptools.HttpResponseParser(self)
@@ -153,6 +178,7 @@ class Connection:
 
     def on_message_complete(self) -> None:
         self.status = self._parser.get_status_code()
+        self.is_reusable = self._parser.should_keep_alive()
 
     def check(self) -> None:
         """Raises BenchmarkError unless the response is successful."""

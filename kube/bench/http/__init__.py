@@ -1,0 +1,1 @@
+"""The load generator's HTTP client, which does far less work for a request than ``kube.client``."""

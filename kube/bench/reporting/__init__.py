@@ -1,0 +1,1 @@
+"""The results of all benchmarks, and their tables and pages."""

@@ -1,0 +1,70 @@
+"""What the HTML and the Markdown report of `kube bench run` say: the verdict, and a table for each step."""
+
+from kube.bench.reporting.results import Result, as_markdown, escape_markdown
+
+MAIN_TIMES = ("request to pod ready", "copy ready", "copy gone")
+"""A step's chart shows the first of these that it has."""
+_WORDS = {"holds": "met", "fails": "failed", "noise": "unchanged", "no verdict": "unclear"}
+_DETAILS = ("pod scheduled", "pod started", "pod ready", "watch lag", "server CPU", "generator CPU")
+
+
+def judge_run(result: Result) -> tuple[str, str]:
+    """Returns the outcome as a CSS class, and the verdict."""
+    if result.invalid:
+        return "unchecked", "This run is invalid"
+    outcomes: list[str] = [each.outcome for each in result.checks]
+    headings, *lines = result.table()
+    changes = [line[-1] for line in lines if line[-1]] if headings[-1] == "verdict" else []
+    sentences = [
+        f"{title}: "
+        + ", ".join(
+            f"{found.count(each)} of {len(found)} {_WORDS.get(each, each)}" for each in sorted(set(found))
+        )
+        for title, found in (("Thresholds", outcomes), ("Compared rows", changes))
+        if found
+    ]
+    verdict = ". ".join(sentences) or "The run is valid. It has no thresholds"
+    if "fails" in outcomes or "worse" in changes:
+        return "fails", verdict
+    return "holds" if {*outcomes, *changes} <= {"holds", "better", "noise"} else "unchecked", verdict
+
+
+def list_facts(result: Result) -> list[tuple[str, str]]:
+    return [*result.facts.items(), *((f"Server {key}", value) for key, value in result.server.items())]
+
+
+def list_reasons(result: Result) -> list[str]:
+    """Returns the sentences behind the verdict, the bad news first."""
+    checks = sorted(result.checks, key=lambda each: each.outcome == "holds")
+    return [
+        *(f"Invalid: {why}" for why in result.invalid),
+        *(f"{each.outcome.capitalize()}: {each.text}" for each in checks),
+    ]
+
+
+def build_step_table(result: Result, step: str) -> list[list[str]]:
+    """Returns the step's main rows without empty columns, or nothing if it has no figures."""
+    headings, *lines = result.table()
+    body = []
+    for title, *cells in lines:
+        prefix, _, name = title.rpartition(": ")
+        if prefix == step and (not name.startswith(_DETAILS) or cells[-1] in ("better", "worse")):
+            body.append([name, *cells])
+    columns = [column for column in zip(headings, *body, strict=True) if any(column[1:])]
+    return [list(line) for line in zip(*columns, strict=True)]
+
+
+def render_markdown(result: Result) -> str:
+    if not result.steps:
+        return as_markdown(result.summary)
+    lines = [*list_reasons(result), *(f"{key}: {value}" for key, value in list_facts(result))]
+    lines += [f"Note: {note}" for note in result.notes]
+    blocks = [
+        f"# {escape_markdown(result.benchmark)}\n",
+        f"**{judge_run(result)[1]}**\n",
+        "".join(f"- {escape_markdown(line)}\n" for line in lines),
+    ]
+    for step, load in result.steps.items():
+        if table := build_step_table(result, step):
+            blocks += [f"## {escape_markdown(f'{step}: {load}')}\n", as_markdown(table)]
+    return "\n".join(blocks)

@@ -1,0 +1,250 @@
+"""`kube bench run`: measures a plan several times, on a cluster of its own or that of a kubeconfig."""
+
+import json
+import shlex
+import subprocess
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from kube.bench import rows
+from kube.bench.errors import BenchmarkError, NotReadyError
+from kube.bench.http.connection import Endpoint
+from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
+from kube.bench.http.load import Generator
+from kube.bench.http.target import NAMESPACES, RunTarget, generate_run_id, record_server
+from kube.bench.inputs.effects import describe_refusal
+from kube.bench.inputs.nodes import choose_node_groups, describe_node_groups
+from kube.bench.inputs.plan import Plan
+from kube.bench.inputs.sources import Tree, get_map
+from kube.bench.inputs.stand_ins import add_stand_ins
+from kube.bench.processes import HAS_PROC, megabytes
+from kube.bench.reporting.report import Report
+from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART
+from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.discovery import Discovery
+from kube.bench.running.explanation import explain
+from kube.bench.running.guard import Guard
+from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
+from kube.bench.running.runner import Run
+from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
+from kube.client.kubeconfig.kubeconfig import load
+
+OWN_FLAGS = frozenset({"--port", "--host", "--kubeconfig", "--token-auth-file", "--detach", "--merge"})
+STOP_SECONDS = 60
+
+
+@dataclass(frozen=True)
+class RunOptions:
+    """The command's options that do not change the plan."""
+
+    runs: int
+    kubeconfig: Path | None
+    context: str | None
+    yes: bool
+    allow: Sequence[str]
+    up: str | None
+    nodes: int | None
+    profile: str | None
+
+
+def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
+    """Raises BenchmarkError and ConfigFileError. An invalid run is no error, but part of the result."""
+    result = report.result
+    _describe_plan(report, plan)
+    run_all = _run_on_own_clusters if options.kubeconfig is None else _run_on_borrowed_cluster
+    try:
+        run_all(report, plan, options)
+    except BenchmarkError as error:
+        if not result.invalid:
+            raise
+        report.note(f"The cleanup failed too: {error}")
+    if result.invalid:
+        return
+    if HAS_PROC:
+        row = report.row("generator: peak memory", "MB", chart=GENERATOR_CHART, is_detail=True)
+        row.samples.append(megabytes(kind="VmHWM"))
+    if any(each.watch for each in plan.workloads.values()) and not any(
+        row.unit == "pods" for row in result.rows
+    ):
+        result.facts["Pods"] = (
+            "none. The workload created no pods, so the times are those of its objects alone"
+        )
+    result.summary = rows.summarize(result.rows)
+
+
+def _describe_plan(report: Report, plan: Plan) -> None:
+    result = report.result
+    result.benchmark = f"run/{plan.path.resolve().stem}"
+    result.settings["workload"] = plan.digest
+    result.thresholds = plan.thresholds
+    result.steps = {step.name: step.describe_load() for step in plan.steps}
+    if plan.file.description:
+        result.facts["Description"] = plan.file.description
+    result.facts["Workload"] = "; ".join(map(plan.describe_workload, plan.workloads))
+    result.facts["Steps"] = "; ".join(f"{name} {pace}" for name, pace in result.steps.items())
+    for note in plan.notes:
+        report.note(note)
+
+
+def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) -> None:
+    assert options.kubeconfig is not None
+    endpoint = endpoint_of(options.kubeconfig, options.context, ask=not options.yes, preview=plan.preview)
+    # The user may switch contexts during the run.
+    context = options.context or load(options.kubeconfig).current_context
+    record_borrowed_server(report, endpoint)
+    _describe_nodes(report, endpoint)
+    if unused := sorted(plan.simulation.keys() - {"seed"}):
+        report.note(f"These fields don't apply to the cluster of a kubeconfig: {', '.join(unused)}.")
+    for note in plan.describe_unknown_effects():
+        report.note(note)
+    for number in report.runs(options.runs):
+        target = RunTarget(endpoint, generate_run_id(), existing_namespace=plan.namespace)
+        discovery = Discovery(plan, target)
+        if refusal := describe_refusal(Guard(plan, target, discovery).find_harms(), options.allow):
+            raise BenchmarkError(refusal)
+        with Cleanup(target, report.progress) as cleanup, _explaining(report, options.kubeconfig, context):
+            prepared = Preparation(plan, target, discovery, cleanup)
+            if prepared.has_new_kinds:
+                time.sleep(NEW_CRD_SECONDS)
+            _run_steps(report, prepared, f"run {number + 1}")
+        if report.result.invalid:
+            return
+
+
+def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> None:
+    flags, simulation = _choose_cluster(report, plan, options)
+    for number in report.runs(options.runs):
+        with _start_cluster(flags, simulation, options) as cluster, ExitStack() as stack:
+            endpoint = cluster.user
+            record_server(report, endpoint, shlex.join(["kube", "up", *flags]))
+            if not number and _describe_nodes(report, endpoint):
+                groups = [each["name"] for each in endpoint.call("GET", "/apis")["groups"]]
+                runs_programs = any(flag.startswith("--program") for flag in flags)
+                for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
+                    report.note(note)
+            target = RunTarget(endpoint, generate_run_id(), cluster.pids, existing_namespace=plan.namespace)
+            if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
+                target.create_namespace()
+            cleanup = Cleanup(target, report.progress)
+            if options.up:  # options such as --data-dir make the objects outlast the process
+                stack.enter_context(cleanup)
+            with _explaining(report, cluster.folder / "config", None):
+                _run_steps(
+                    report, Preparation(plan, target, Discovery(plan, target), cleanup), f"run {number + 1}"
+                )
+        if report.result.invalid:
+            return
+
+
+class _InvalidStepError(Exception):
+    def __init__(self, step: str, cause: BenchmarkError) -> None:
+        self.step = step
+        self.cause = cause
+
+
+@contextmanager
+def _explaining(report: Report, kubeconfig: Path, context: str | None) -> Iterator[None]:
+    """Explains a failure while the run's objects still exist."""
+    result = report.result
+    try:
+        yield
+    except NotReadyError as error:
+        raise BenchmarkError(explain(error, kubeconfig, context)) from None
+    except _InvalidStepError as error:
+        result.invalid.append(f"{error.step}: {explain(error.cause, kubeconfig, context)}")
+        # The figures of the runs that happened to succeed would flatter the cluster.
+        result.rows.clear()
+        result.distributions.clear()
+
+
+def _describe_nodes(report: Report, endpoint: Endpoint) -> bool:
+    """Returns whether no node is real."""
+    listed = endpoint.call("GET", "/api/v1/nodes?resourceVersion=0", allowed=403)
+    if listed is None:
+        report.result.facts["Nodes"] = "not known to be real or simulated, because you may not list them"
+        return False
+    nodes = listed["items"]
+    simulated = sum(map(_is_simulated, nodes))
+    parts = [f"{len(nodes) - simulated:,} real"] if len(nodes) > simulated else []
+    if simulated:
+        parts.append(
+            f"{simulated:,} simulated. They run no containers, so pod times are not those of your application"
+        )
+    report.result.facts["Nodes"] = " and ".join(parts) or "none at the start"
+    return simulated == len(nodes)
+
+
+def _is_simulated(node: Tree) -> bool:
+    runtime = get_map(node, "status", "nodeInfo").get("containerRuntimeVersion") or ""
+    is_kwok = "kwok.x-k8s.io/node" in get_map(node, "metadata", "annotations")
+    return is_kwok or "://" not in runtime or runtime.startswith(("simulated", "kwok", "fake"))
+
+
+def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[list[str], Tree]:
+    """Returns the flags of `kube up`, and the content of its --simulation."""
+    try:
+        flags = shlex.split(options.up or "")
+    except ValueError as error:
+        raise BenchmarkError(f"--up is not a list of options: {error}") from None
+    if options.nodes is not None:
+        flags.insert(0, f"--nodes={options.nodes}")
+    given = {flag.partition("=")[0] for flag in flags}
+    if taken := sorted(given & OWN_FLAGS):
+        raise BenchmarkError(
+            f"--up can't have {taken[0]}: start that cluster yourself, and give --kubeconfig"
+        )
+    simulation = dict(plan.simulation)
+    if "--simulation" in given and simulation:
+        raise BenchmarkError(f"--up can't have --simulation, because {plan.path} has {', '.join(simulation)}")
+    if "--nodes" in given:
+        simulation.pop("nodes", None)
+    elif "nodes" not in simulation and not given & {"--simulation", "--from", "--runtime"}:
+        groups = choose_node_groups(plan)
+        if notes := list(describe_node_groups(groups)):
+            simulation["nodes"] = groups
+            report.result.notes += notes
+        else:
+            flags.append(f"--nodes={groups[0]['count']}")
+    return flags, simulation
+
+
+@contextmanager
+def _start_cluster(flags: list[str], simulation: Tree, options: RunOptions) -> Iterator[Programs]:
+    with programs() as cluster:
+        if simulation:
+            (cluster.folder / "simulation.json").write_text(json.dumps(simulation))
+            flags = [*flags, f"--simulation={cluster.folder / 'simulation.json'}"]
+        try:
+            kube_up(cluster, *flags, profile=options.profile)
+            wait_for_nodes(cluster)
+            permit_user(cluster)
+            yield cluster
+        finally:
+            if options.up and not options.profile:  # real nodes have containers to remove
+                for server in cluster.started:
+                    server.terminate()
+                    with suppress(subprocess.TimeoutExpired):
+                        server.wait(STOP_SECONDS)
+
+
+def _run_steps(report: Report, prepared: Preparation, title: str) -> None:
+    for note in prepared.notes:
+        report.note(note)
+    pids = prepared.target.pids
+    with Generator(pids) as generator:
+        running = Run(generator, prepared, lambda text: report.progress(f"{title}, {text}"))
+        try:
+            for step in prepared.plan.steps:
+                report.progress(f"{title}, {step.name}")
+                rows.add_rows(report, step, running.measure(step))
+        except BenchmarkError as error:
+            raise _InvalidStepError(step.name, error) from None
+        finally:
+            report.result.timelines = [running.timeline.build(running.count_states())]
+    if pids:
+        report.row("server: peak memory", "MB", chart=SERVER_CHART).samples.append(
+            megabytes(pids[0], "VmHWM")
+        )

@@ -1,0 +1,1 @@
+"""Checks and prepares a cluster, runs the steps on it, and cleans up."""
