@@ -14,7 +14,7 @@ from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.connection import Endpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator
-from kube.bench.http.target import NAMESPACES, RunTarget, generate_run_id, record_server
+from kube.bench.http.target import NAMESPACES, build_target, record_server
 from kube.bench.inputs.effects import describe_refusal
 from kube.bench.inputs.nodes import choose_node_groups, describe_node_groups
 from kube.bench.inputs.plan import Plan
@@ -101,7 +101,7 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
     for note in plan.describe_unknown_effects():
         report.note(note)
     for number in report.runs(options.runs):
-        target = RunTarget(endpoint, generate_run_id(), existing_namespace=plan.namespace)
+        target = build_target(endpoint, plan.namespace)
         discovery = Discovery(plan, target)
         if refusal := describe_refusal(Guard(plan, target, discovery).find_harms(), options.allow):
             raise BenchmarkError(refusal)
@@ -125,7 +125,7 @@ def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> Non
                 runs_programs = any(flag.startswith("--program") for flag in flags)
                 for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
                     report.note(note)
-            target = RunTarget(endpoint, generate_run_id(), cluster.pids, existing_namespace=plan.namespace)
+            target = build_target(endpoint, plan.namespace, cluster.pids)
             if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
                 target.create_namespace()
             cleanup = Cleanup(target, report.progress)

@@ -397,7 +397,8 @@ def test_two_clusters_alternate_and_share_one_report(options, before, after, mon
     assert f"Server before: {before}" in (RESULTS / "run-w.html").read_text(encoding="utf-8")
 
 
-def test_no_turn_starts_before_a_remote_cluster_is_confirmed(monkeypatch):
+def test_no_turn_starts_before_a_remote_cluster_is_confirmed(monkeypatch, capsys):
+    written(ONE_WORKLOAD)
     monkeypatch.setattr(sys, "stdin", io.StringIO("no\n"))
     monkeypatch.setattr(command, "measure", None)
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -405,3 +406,4 @@ def test_no_turn_starts_before_a_remote_cluster_is_confirmed(monkeypatch):
         config = kubeconfig_of(f"http://127.1:{listener.getsockname()[1]}")
         with pytest.raises(click.ClickException, match="nothing was sent"):
             command.main(["run", "w.yaml", "--up=", "--kubeconfig", config])
+    assert "4 copies of Pod" in capsys.readouterr().err

@@ -17,13 +17,14 @@ class RunTarget:
     """``pids`` are the cluster's processes, if they are known."""
 
     endpoint: Endpoint
-    run_id: str
+    namespace: str
     pids: tuple[int, ...] = ()
-    existing_namespace: str | None = field(default=None, kw_only=True)
+    guest_id: str = field(default="", kw_only=True)
+    """The ID of a run in a namespace that is not its own. Other runs are named after their namespace."""
 
     @property
-    def namespace(self) -> str:
-        return self.existing_namespace or self.run_id
+    def run_id(self) -> str:
+        return self.guest_id or self.namespace
 
     @property
     def pods(self) -> str:
@@ -42,6 +43,11 @@ class RunTarget:
 
 def generate_run_id() -> str:
     return f"kube-bench-{secrets.token_hex(4)}"
+
+
+def build_target(endpoint: Endpoint, namespace: str | None, pids: tuple[int, ...] = ()) -> RunTarget:
+    run_id = generate_run_id()
+    return RunTarget(endpoint, namespace or run_id, pids, guest_id=run_id if namespace else "")
 
 
 def record_server(report: Report, endpoint: Endpoint, address: str) -> None:

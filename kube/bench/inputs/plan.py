@@ -239,7 +239,9 @@ class Plan:
         self.sources[name] = sources
         kinds = count_kinds(each for each in sources if each.is_custom)
         if kinds and workload.watch and not workload.until:
-            self.notes.append(f"These count as ready when they exist: {kinds}. To wait for more, give --until.")
+            self.notes.append(
+                f"These count as ready when they exist: {kinds}. To wait for more, give --until."
+            )
 
     def _add_step(self, step: Step, place: config_files.Path) -> None:
         name = step.workload

@@ -42,13 +42,9 @@ class Copier:
             for each in sources
             if not each.metadata.get("namespace") and not each.is_scaffolding
         }
-        self._hosts = {
-            f"{each.name}.{each.metadata.get('namespace') or each.namespace or 'default'}": f"{self._names[each.kind, each.name]}.{self.get_namespace(each)}"
-            for each in sources
-            if each.builtin_kind == "Service"
-        }
-        hosts = "|".join(map(re.escape, self._hosts)) or "(?!)"
-        self._host_pattern = re.compile(rf"(?<![\w-])({hosts})(?=\.svc\b|[^\w.-]|$)")
+        self._services = [each for each in sources if each.builtin_kind == "Service"]
+        names = "|".join(re.escape(each.name) for each in self._services) or "(?!)"
+        self._host_pattern = re.compile(rf"(?<![\w-])({names})\.([a-z0-9-]+)(?=(\.svc\b)|[^\w.-]|$)")
 
     def get_namespace(self, source: Source) -> str:
         return self._namespaces[source.namespace] if source.is_namespaced else ""
@@ -87,7 +83,8 @@ class Copier:
             self._rewrite_secret(tree)
         if not copy.is_custom:
             self._rewrite_other_references(copy)
-        self._add_labels(copy)
+        if self._needs_labels(source):
+            self._add_labels(copy)
         return tree
 
     def rewrite_hosts(self, tree: Any) -> Any:
@@ -97,8 +94,17 @@ class Copier:
         if isinstance(tree, list):
             return [self.rewrite_hosts(each) for each in tree]
         if isinstance(tree, str):
-            return self._host_pattern.sub(lambda found: self._hosts[found[1]], tree)
+            return self._host_pattern.sub(self._rewrite_host, tree)
         return tree
+
+    def _rewrite_host(self, found: re.Match[str]) -> str:
+        name, namespace, suffix = found.groups()
+        for each in self._services:
+            # Charts often leave the namespace out of the Service, and still write it into host names.
+            home = each.metadata.get("namespace") or (namespace if suffix else each.namespace or "default")
+            if (each.name, home) == (name, namespace):
+                return f"{self._choose_name(each)}.{self.get_namespace(each)}"
+        return found[0]
 
     def _rewrite_secret(self, tree: Tree) -> None:
         for key, value in get_map(tree, "data").items():
@@ -127,6 +133,14 @@ class Copier:
     def _rewrite_selected_namespace(self, name: str) -> str:
         """A NetworkPolicy that allows DNS means the real kube-system."""
         return name if name == "kube-system" else self._namespaces.get(name, name)
+
+    def _needs_labels(self, source: Source) -> bool:
+        """A plan that only times the requests for one pod or custom resource sends it as it was written."""
+        plan = self._plan
+        if plan.namespace or not source.is_namespaced or any(each.watch for each in plan.workloads.values()):
+            return True
+        is_alone = all(each is source or each.kind == CRD for each in plan.all_sources)
+        return not (is_alone and (source.is_custom or source.kind == "Pod"))
 
     def _add_labels(self, copy: Source) -> None:
         plan = self._plan

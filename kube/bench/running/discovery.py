@@ -68,7 +68,7 @@ class Discovery:
 
     def _exists(self, source: Source) -> bool:
         target = self._target
-        if RUN in source.name or (source.is_namespaced and not target.existing_namespace):
+        if RUN in source.name or (source.is_namespaced and not target.guest_id):
             return False
         if source.kind == CRD:  # a user with one namespace may not read CRDs
             for each in source.spec.get("versions") or ():

@@ -145,7 +145,7 @@ class Observer:
 
     def _follow_pod(self, key: Key, copy: str) -> None:
         events = self._unresolved.pop(key)
-        if copy in self.ignored_copies or (not copy and self._prepared.target.existing_namespace):
+        if copy in self.ignored_copies or (not copy and self._prepared.target.guest_id):
             return
         if not copy:
             self.measurement.unowned_pods += 1

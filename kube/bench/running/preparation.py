@@ -86,10 +86,10 @@ class Preparation:
         self.has_new_kinds = any(each.kind == CRD and each.is_singleton for each in created)
         try:
             cleanup.collections |= self._check_access(created)
-            if not has_namespace and not target.existing_namespace:
+            if not has_namespace and not target.guest_id:
                 cleanup.create_namespace(json.loads(self._encode(plan.namespace_labels)))
         except RefusedError as error:
-            if error.status != 403 or target.existing_namespace:
+            if error.status != 403 or target.guest_id:
                 raise
             raise BenchmarkError(f"{error}. With rights to only one namespace, give --namespace") from None
         self._create_singletons()
@@ -149,6 +149,8 @@ class Preparation:
         paths = {each.build_path(self.target.namespace) for each in resources}
         for path in sorted(paths):
             self.target.endpoint.call("GET", f"{path}?limit=1", allowed=404)
+        if self._spans_namespaces:
+            self.target.endpoint.call("GET", f"{self.pod_query}limit=1")
         return paths
 
     def _create_singletons(self) -> None:

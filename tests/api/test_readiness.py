@@ -1,0 +1,112 @@
+"""The rule for "ready" agrees with kubectl, for typed objects and for their JSON."""
+
+import json
+
+import pytest
+
+from kube.api.readiness import is_ready, parse_goal
+from kube.apimachinery import serializer
+from kube.sdk.waits import WaitCondition
+from kube.testing import KubeServer
+from tests.bench.manifests import deployment, obj, page_crd
+from tests.e2e.harness import Kubectl, first_kubectl
+
+REPLICAS = dict.fromkeys(("replicas", "updatedReplicas", "readyReplicas", "availableReplicas"), 3)
+DAEMONS = dict.fromkeys(("desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"), 3)
+CANARY = {"updateStrategy": {"rollingUpdate": {"partition": 2}}}
+ROLLOUTS = [
+    ("Deployment", {}, REPLICAS, True),
+    ("Deployment", {}, REPLICAS | {"observedGeneration": 0}, False),
+    ("Deployment", {}, REPLICAS | {"updatedReplicas": 2}, False),
+    ("Deployment", {}, REPLICAS | {"replicas": 4}, False),
+    ("Deployment", {}, REPLICAS | {"availableReplicas": 2}, False),
+    ("StatefulSet", {}, REPLICAS, True),
+    ("StatefulSet", {}, REPLICAS | {"updatedReplicas": 1}, False),
+    ("StatefulSet", CANARY, REPLICAS | {"updatedReplicas": 1}, True),
+    ("StatefulSet", CANARY, REPLICAS | {"updatedReplicas": 0}, False),
+    ("DaemonSet", {}, DAEMONS, True),
+    ("DaemonSet", {}, DAEMONS | {"updatedNumberScheduled": 2}, False),
+    ("DaemonSet", {}, DAEMONS | {"numberAvailable": 2}, False),
+]
+STATUS = {
+    "phase": "Running",
+    "size": 3,
+    "done": False,
+    "conditions": [
+        {"type": "Ready", "status": "True"},
+        {"type": "example.com/Full", "status": "False"},
+        {"type": "Old", "status": "True", "observedGeneration": 1},
+    ],
+}
+SPELLINGS = {
+    "condition=ready": True,
+    "condition=Ready=false": False,
+    "condition=example.com/Full=false": True,
+    "condition=Old": False,
+    "condition=Absent=False": False,
+    "jsonpath={.status.phase}=Running": True,
+    "jsonpath={.status.phase}=running": False,
+    "jsonpath=.status.size=3": True,
+    "jsonpath={.status.done}": True,
+    "jsonpath={.status.done}='false'": True,
+    "jsonpath={.status.absent}": False,
+    'jsonpath={.status.conditions[?(@.type=="Ready")].status}=True': True,
+    "delete": False,
+}
+
+
+@pytest.fixture
+def server():
+    with KubeServer(nodes=0, controllers=[]) as running:
+        yield running
+
+
+@pytest.mark.long
+def test_a_rollout_is_complete_when_kubectl_says_so(server, tmp_path):
+    kubectl = Kubectl(first_kubectl(), server.kubeconfig, tmp_path)
+    for number, (kind, spec, status, expected) in enumerate(ROLLOUTS):
+        tree = deployment(f"a{number}", 3) | {"kind": kind}
+        tree["spec"] |= spec
+        if kind == "DaemonSet":
+            del tree["spec"]["replicas"]
+        typed = server.client.patch(
+            server.client.create(tree), {"status": {"observedGeneration": 1} | status}, subresource="status"
+        )
+        said = kubectl("rollout", "status", f"{kind}/a{number}", "--watch=false")
+        stored = json.loads(serializer.encode(typed))
+        assert is_ready(typed) == is_ready(stored) == ("waiting" not in said.lower()) == expected, said
+
+
+@pytest.mark.long
+def test_a_condition_is_met_when_kubectl_says_so(server, tmp_path):
+    kubectl = Kubectl(first_kubectl(), server.kubeconfig, tmp_path)
+    server.client.apply([page_crd(), obj("Page")])
+    server.client.patch("page/web", {"spec": {"size": 3}})
+    page = server.client.patch("page/web", {"status": STATUS}, subresource="status")
+    theirs = {
+        text: not kubectl.run("wait", "page/web", f"--for={text}", "--timeout=0").returncode
+        for text in SPELLINGS
+    }
+    assert {text: WaitCondition(text, None).is_met(page) for text in SPELLINGS} == theirs == SPELLINGS
+    assert server.client.wait_for("page/web", "Running") == page
+    server.client.delete(page)
+    assert server.client.wait_for("page/web", "delete") is None
+
+
+@pytest.mark.parametrize(
+    "text", ["Running", "Ready", "example.com/Full=False", "status.done=false", ".status.size=3"]
+)
+def test_our_own_spellings_ignore_the_status_of_an_older_generation(text):
+    pages = [
+        obj("Page", metadata={"generation": each}, status=STATUS | {"observedGeneration": 1})
+        for each in (1, 2)
+    ]
+    assert list(map(parse_goal(text).is_met, pages)) == [True, False]
+
+
+@pytest.mark.parametrize(
+    "text", ["", "condition=", "Ready=yes", "status.state", "jsonpath=", "jsonpath={.a[}=1"]
+)
+def test_a_malformed_condition_is_refused(text):
+    with pytest.raises(ValueError, match=r"is written|not a JSONPath"):
+        parse_goal(text)
