@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 import yaml
+from msgspec.structs import replace
 
 from kube import ApiError, Client, Controller
 from kube.bench import BenchmarkError
@@ -151,3 +152,16 @@ def test_a_pod_with_a_new_image_is_ready_only_after_its_restart(server):
     pod = deployment(annotations={"sim.kube-actors.dev/stop-delay": "500ms"})["spec"]["template"]
     patch = {"patch": "a", "with": {"spec": {"containers": [{"name": "c", "image": "new"}]}}}
     assert medians(measure(server, save_steps([pod], patch), "-n default"))["patch: copy ready max"] >= 500
+
+
+def test_a_copys_operator_is_deleted_only_when_its_custom_resources_are_gone(server):
+    server.client.apply(page_crd())
+    plan = Plan(save(deployment(), obj("Page", metadata={"finalizers": ["example.com/a"]})))
+    create, delete = plan.steps
+    with start_run(plan, RunTarget(endpoint_of(server.kubeconfig, None, ask=False), "default")) as run:
+        run.measure(create)
+        with pytest.raises(BenchmarkError, match="the Page web still exists, with the finalizers"):
+            run.measure(replace(delete, timeout=3))
+        assert server.client.get("namespace/default-0").status.phase == "Active"
+        assert server.client.get("deployment/web", namespace="default-0").status.ready_replicas == 1
+        server.client.patch("page/web", {"metadata": {"finalizers": None}}, namespace="default-0")

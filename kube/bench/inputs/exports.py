@@ -69,6 +69,8 @@ def _is_generated(source: Source, present: dict[tuple[str, str], Source]) -> boo
 def _remove_assigned_fields(source: Source, present: dict[tuple[str, str], Source]) -> None:
     spec = source.spec
     annotations = get_map(source.metadata, "annotations")
+    if "uid" in source.metadata:  # the controllers that added them may not run where the copy does
+        source.metadata.pop("finalizers", None)
     match source.builtin_kind:
         case "Job" if not spec.get("manualSelector"):
             spec.pop("selector", None)

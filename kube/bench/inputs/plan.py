@@ -102,8 +102,10 @@ class Plan:
             [each.tree for each in sources if not each.is_singleton] for sources in self.sources.values()
         ]
         waits = [(each.until, each.watch) for each in self.workloads.values()]
+        # Numbered names add nothing, so that the results of earlier releases stay comparable.
+        layouts = list(filter(self.has_namespaces, self.workloads))
         content = msgspec.json.encode(
-            [trees, waits, self.steps, self.simulation], enc_hook=float, order="sorted"
+            [trees, waits, self.steps, self.simulation, *layouts], enc_hook=float, order="sorted"
         )
         return hashlib.sha256(content).hexdigest()[:12]
 

@@ -1,10 +1,12 @@
 """What the HTML and the Markdown report of `kube bench run` say: the verdict, and a table for each step."""
 
+from collections import Counter
+
 from kube.bench.reporting.results import Result, as_markdown, escape_markdown
 
 MAIN_TIMES = ("request to pod ready", "copy ready", "copy gone")
 """A step's chart shows the first of these that it has."""
-_WORDS = {"holds": "met", "fails": "failed", "noise": "unchanged", "no verdict": "unclear"}
+_WORDS = {"holds": "met", "fails": "failed", "noise": "within noise", "better": "better", "worse": "worse"}
 _DETAILS = ("pod scheduled", "pod started", "pod ready", "watch lag", "server CPU", "generator CPU")
 
 
@@ -15,14 +17,12 @@ def judge_run(result: Result) -> tuple[str, str]:
     outcomes: list[str] = [each.outcome for each in result.checks]
     headings, *lines = result.table()
     changes = [line[-1] for line in lines if line[-1]] if headings[-1] == "verdict" else []
-    sentences = [
-        f"{title}: "
-        + ", ".join(
-            f"{found.count(each)} of {len(found)} {_WORDS.get(each, each)}" for each in sorted(set(found))
-        )
-        for title, found in (("Thresholds", outcomes), ("Compared rows", changes))
-        if found
-    ]
+    sentences = []
+    for title, found in (("Thresholds", outcomes), ("Compared rows", changes)):
+        if counts := Counter(_WORDS.get(each, "not checked") for each in found):
+            sentences.append(
+                f"{title}: " + ", ".join(f"{count} of {len(found)} {word}" for word, count in counts.items())
+            )
     verdict = ". ".join(sentences) or "The run is valid. It has no thresholds"
     if "fails" in outcomes or "worse" in changes:
         return "fails", verdict

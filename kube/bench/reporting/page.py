@@ -29,7 +29,8 @@ main + main { margin-top: 40px; }
 .sample { fill: var(--own); }
 svg .label { fill: var(--text); }
 main > details { margin-bottom: 8px; overflow-x: auto; }
-.columns .columns { margin: 0; }
+.wide { grid-column: 1 / -1; }
+td:first-child { white-space: normal; }
 .facts p { margin-bottom: 4px; overflow-wrap: anywhere; }
 .verdict { height: auto; white-space: pre-line; }
 .outage { fill: var(--dim); }
@@ -102,7 +103,8 @@ def _run_section(result: Result) -> Iterator[str]:
     yield f"<header><h1>{escape(result.benchmark)}</h1></header>"
     yield f'<figure class="verdict {outcome}"><h3>{escape(verdict)}</h3>{reasons}{warnings}</figure>'
     timelines = "".join(_timeline(each, result.timelines) for each in result.timelines)
-    yield f'<section class="columns charts"><figure class="facts">{facts}</figure><div class="columns">{timelines}</div></section>'
+    width = "wide" if len(result.timelines) > 1 else ""
+    yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{timelines}</section>'
     if notes := [each for each in result.notes if each not in busy.warning(result.machine)]:
         yield f'<figure class="facts"><h2>Notes</h2><div>{"".join(f"<p>{escape(each)}</p>" for each in notes)}</div></figure>'
     for step, load in result.steps.items():
@@ -173,9 +175,7 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
         drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
     else:
         drawn = charts.draw_line_chart(timeline.series, scale)
-    return (
-        f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over time</p>{drawn}</figure>"
-    )
+    return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {figure(scale.seconds)} s</p>{drawn}</figure>"
 
 
 def _distribution(title: str, curves: dict[str, list[float]]) -> str:
@@ -206,7 +206,7 @@ def _distribution(title: str, curves: dict[str, list[float]]) -> str:
         if side:
             legend += f'<li class="{colour}">{escape(side)}</li>'
     return (
-        f"<figure><h2>{escape(title)}</h2><p>milliseconds by percentile, in the last run</p><ul>{legend}</ul>"
+        f"<figure><h2>{escape(title)}</h2><p>milliseconds, in the last run</p><ul>{legend}</ul>"
         f'<svg viewBox="0 0 {charts.WIDTH} {charts.HEIGHT}" role="img">{"".join(shapes)}</svg></figure>'
     )
 

@@ -15,7 +15,7 @@ from kube.bench.inputs.sources import Tree
 from kube.bench.rows import Measurement
 from kube.bench.running.operations import Operation
 from kube.bench.running.owners import OwnerResolver
-from kube.bench.running.pods import Key, Pod, PodTracker
+from kube.bench.running.pods import READY, Key, Pod, PodTracker
 from kube.bench.running.preparation import Preparation, Template
 
 OWNER_CONNECTIONS = 4
@@ -196,7 +196,8 @@ class Observer:
 
     def explain(self) -> NotReadyError:
         """Describes the pods that are stuck, or else one object that is."""
-        if stuck := self.pods.explain():
+        stuck = self.pods.explain()
+        if stuck and self.pods.by_phase[READY] < len(self.pods.records):
             return stuck
         for objects in self.objects.values():
             for (namespace, name), tracked in objects.items():
@@ -204,7 +205,7 @@ class Observer:
                     source = tracked.template.source
                     why = self._explain_object(tracked, tracked.operation, f"the {source.kind} {name}")
                     return NotReadyError(why, namespace, f"{source.kind}/{name}" if source.has_pods else "")
-        return NotReadyError("a watcher or a reader is still waiting for the server")
+        return stuck or NotReadyError("a watcher or a reader is still waiting for the server")
 
     def _explain_object(self, tracked: Tracked, operation: Operation, who: str) -> str:
         found = self._prepared.target.endpoint.call(

@@ -14,6 +14,8 @@ class Operation:
     measurement: Measurement
     on_end: Callable[["Operation", float], None]
     outstanding: int = 1
+    stage: int = 0
+    """How far a deletion has come."""
     _position: int | None = None
 
     def complete_part(self, now: float) -> None:

@@ -102,6 +102,15 @@ class Preparation:
         source = self.plan.find_object(step.workload, step.object)
         return next(each for each in self.templates[step.workload] if each.source is source)
 
+    def list_deletion_stages(self, workload: str) -> list[list[Template]]:
+        """Each stage waits for the one before: a finalizer may need the copy's own operator, and its namespace."""
+        templates = self.templates[workload][::-1]
+        has_pods = any(each.source.has_pods for each in templates)
+        first = [each for each in templates if has_pods and each.source.is_custom]
+        second = [each for each in templates if each not in first and not each.source.is_scaffolding]
+        last = [each for each in templates if each.source.builtin_kind == "Namespace"]
+        return [stage for stage in (first, second, last) if stage]
+
     def build_patch(self, step: Step) -> Patch:
         if step.scale:
             return Patch("/scale", self._encode({"spec": {"replicas": step.replicas}}), MERGE_PATCH)

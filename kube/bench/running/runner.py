@@ -89,6 +89,8 @@ class _StepRun:
         self._build_get = lru_cache(maxsize=1)(partial(self._endpoint.request, "GET"))
         self._copies = run.copies[step.workload]
         self._templates = run.prepared.templates[step.workload]
+        self._deletion_stages = run.prepared.list_deletion_stages(step.workload)
+        self._resumable_deletions: deque[Operation] = deque()
         self._main = run.prepared.find_template(step)
         self._patch = run.prepared.build_patch(step) if step.patch or step.scale else None
         self._is_watched = run.prepared.plan.workloads[step.workload].watch
@@ -167,6 +169,7 @@ class _StepRun:
                 raise self._explain_timeout()
             for pool in (*self._pools, self._observer.owners.pool):
                 pool.send_retries(now)
+            self._resume_deletions()
             wake = min(self._start_due_operations(), self._send_due_reads(now), now + TICK_SECONDS)
             generator.poll(max(wake - time.perf_counter(), 0))
             now = time.perf_counter()
@@ -196,9 +199,16 @@ class _StepRun:
                 self._send(self._open_operation("patch", self._copies.popleft(), due), [self._main], due)
             else:
                 self._send(
-                    self._open_operation("delete", self._copies.popleft(), due), self._templates[::-1], due
+                    self._open_operation("delete", self._copies.popleft(), due), self._deletion_stages[0], due
                 )
         return due
+
+    def _resume_deletions(self) -> None:
+        while self._resumable_deletions and self._pool.free:
+            operation = self._resumable_deletions.popleft()
+            operation.stage += 1
+            operation.outstanding = 1
+            self._send(operation, self._deletion_stages[operation.stage], time.perf_counter())
 
     def _open_operation(self, verb: str, copy: int, due: float) -> Operation:
         self._open_operations += 1
@@ -264,15 +274,18 @@ class _StepRun:
             return
         if operation.verb == "create":
             self._readable = operation.copy
-        elif self._step.churn:
+        elif self._step.churn and not operation.stage:
             self._send(
                 self._open_operation("create", next(self._run.numbers), operation.due), self._templates, now
             )
         operation.complete_part(now)
 
     def _end_operation(self, operation: Operation, now: float) -> None:
-        self._open_operations -= 1
         self._measurement.last_progress = now
+        if operation.verb == "delete" and operation.stage + 1 < len(self._deletion_stages):
+            self._resumable_deletions.append(operation)
+            return
+        self._open_operations -= 1
         if self._is_watched and operation.verb != "get":
             operation.extend_to(now)
         if operation.verb in ("create", "patch"):
