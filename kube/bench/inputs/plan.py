@@ -1,0 +1,384 @@
+"""Reads a manifest or a workload file, and checks everything that can be checked without a cluster."""
+
+import hashlib
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from math import ceil
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from kube.api.resources import build_builtin_resource_table
+from kube.apimachinery import config_files
+from kube.apimachinery.config_files import ConfigFile, ConfigFileError, suggest_name
+from kube.bench import rows
+from kube.bench.definition import Step, Workload, WorkloadFile
+from kube.bench.inputs.applications import add_namespaces, can_exist_only_once, describe_broken_references
+from kube.bench.inputs.exports import SUCCESSORS, select_installed_objects, without_nulls
+from kube.bench.inputs.sources import COPY, CRD, RUN, SCALABLE, Source, count_kinds
+from kube.bench.reporting.results import Threshold
+from kube.client.documents import DocumentError, parse_manifest_documents
+from kube.kubelet.simulated.cluster_script import ClusterScript
+from kube.sdk.sources import ManifestItem
+from kube.simulation.scenario.inputs.manifest_files import decode_item, iter_manifest_items
+from kube.simulation.scenario.inputs.values import decode_custom_value
+
+FILES = Path(__file__).with_name("files")
+SHIPPED = ("pod-density", "deployments", "churn", "crd-scale")
+MOST_ARRIVALS = 10_000_000
+
+
+class Plan:
+    """A checked workload file, in which every step has a name and a count. Raises ConfigFileError.
+
+    ``data`` is the content of a pipe, and ``namespace`` an existing namespace to run in. The other keyword arguments
+    replace the fields of the same names in every workload or step.
+    """
+
+    def __init__(
+        self,
+        path: Path,
+        *,
+        count: int | None = None,
+        until: str | None = None,
+        rate: float | None = None,
+        timeout: float | None = None,
+        namespace: str | None = None,
+        data: bytes | None = None,
+    ) -> None:
+        self.path = FILES / f"{path}.yaml" if str(path) in SHIPPED and not path.is_file() else path
+        self.notes: list[str] = []
+        self.namespace = namespace
+        self.namespaces: set[str] = set()
+        """The namespaces of the manifests that the run's one namespace replaces."""
+        self.namespace_labels: dict[str, str] = {}
+        self._table = build_builtin_resource_table()
+        document = _open(self.path, data)
+        self._is_manifest = isinstance(document, _ManifestAsWorkloadFile)
+        self._piped_manifest = data if self._is_manifest else None
+        self.error_at = document.error_at
+        self.file = document.decode(WorkloadFile, decode_custom_value)
+        written = document.decode(dict[str, Any])
+        self.simulation = {key: written[key] for key in ClusterScript.__struct_fields__ if written.get(key)}
+        """The fields for `kube up --simulation`."""
+        setup = self._read_objects(self.file.setup, ("setup",), "setup") if self.file.setup else []
+        self.setup = self._merge_namespaces(setup)
+        _reject_duplicates(self.setup)
+        for source in self.setup:
+            source.is_singleton = True
+        self.workloads: dict[str, Workload] = {}
+        self.sources: dict[str, list[Source]] = {}
+        for index, workload in enumerate(self.file.workloads):
+            place = ("workloads", index)
+            self._add_workload(self._override(workload, place, count=count, until=until), place)
+        self.steps: list[Step] = []
+        self._existing: Counter[str] = Counter()
+        usual = [Step(create=name) for name in self.workloads] + [
+            Step(delete=name) for name in self.workloads
+        ]
+        for index, each in enumerate(self.file.steps or usual):
+            place = ("steps", index)
+            if count and each.create and (isinstance(each.count, int) or each.has_last_arrival):
+                raise self.error_at(
+                    place, "--count would have no effect, because this step sets its own number of copies"
+                )
+            step = replace(each, rate=rate, arrivals=None) if rate else each
+            self._add_step(self._override(step, place, timeout=timeout), place)
+        for index, name in enumerate(self.workloads):
+            if name not in self._existing:
+                raise self.error_at(("workloads", index), f"no step creates {name}")
+        self.thresholds = list(self._resolve_expectations())
+        self.digest = self._compute_digest()
+        """Equal for two plans that put the same load on a cluster."""
+
+    def _compute_digest(self) -> str:
+        trees = [[each.tree for each in self.all_sources if each.is_singleton]]
+        trees += [
+            [each.tree for each in sources if not each.is_singleton] for sources in self.sources.values()
+        ]
+        waits = [(each.until, each.watch) for each in self.workloads.values()]
+        # Numbered names add nothing, so that the results of earlier releases stay comparable.
+        layouts = list(filter(self.has_namespaces, self.workloads))
+        content = msgspec.json.encode(
+            [trees, waits, self.steps, self.simulation, *layouts], enc_hook=float, order="sorted"
+        )
+        return hashlib.sha256(content).hexdigest()[:12]
+
+    def find_object(self, workload: str, reference: str = "") -> Source | None:
+        """Without a reference, returns the main object: the first with pods, or else the first custom resource."""
+        sources = [
+            each for each in self.sources[workload] if not each.is_singleton and not each.is_scaffolding
+        ]
+        if reference:
+            return next(
+                (
+                    each
+                    for each in sources
+                    if reference.lower() in (each.reference.lower(), each.kind.lower())
+                ),
+                None,
+            )
+        return max(sources, key=lambda each: (each.has_pods, each.is_custom), default=None)
+
+    @property
+    def all_sources(self) -> list[Source]:
+        return [*self.setup, *(each for sources in self.sources.values() for each in sources)]
+
+    def has_namespaces(self, workload: str) -> bool:
+        """Returns whether each copy gets namespaces of its own."""
+        return self.workloads[workload].copies == "namespaces"
+
+    def count_copies(self, workload: str) -> int:
+        """Does not count the replacements of a churn step."""
+        return sum(step.total for step in self.steps if step.create == workload)
+
+    def describe_workload(self, name: str) -> str:
+        copies = self.count_copies(name)
+        kinds = count_kinds(each for each in self.sources[name] if not each.is_singleton)
+        layout = "a namespace for each copy" if self.has_namespaces(name) else "numbered names"
+        return f"{copies:,} {'copy' if copies == 1 else 'copies'} of {kinds}, with {layout}"
+
+    def describe_unknown_effects(self) -> list[str]:
+        kinds = ", ".join(sorted({each.kind for each in self.all_sources if each.is_custom}))
+        return (
+            [f"These custom resources are of unknown effect, which is up to their operators: {kinds}."]
+            if kinds
+            else []
+        )
+
+    def preview(self) -> str:
+        """Returns what the user is asked to confirm."""
+        lines = [
+            f"Each run creates and removes{f' in the namespace {self.namespace}' if self.namespace else ''}:"
+        ]
+        lines += [f"  {self.describe_workload(name)}" for name in self.workloads]
+        if churned := sum(step.total for step in self.steps if step.churn):
+            lines.append(f"  {churned:,} more copies, which replace others")
+        if once := count_kinds(each for each in self.all_sources if each.is_singleton):
+            lines.append(f"  once, unless they exist: {once}")
+        return "\n".join([*lines, *self.describe_unknown_effects(), ""])
+
+    def _override(self, entry: Any, place: config_files.Path, **fields: Any) -> Any:
+        given = {name: value for name, value in fields.items() if value}
+        try:
+            return type(entry)(**msgspec.structs.asdict(entry) | given)
+        except ValueError as error:
+            raise self.error_at(place, str(error)) from None
+
+    def _read_objects(self, manifest: Any, place: config_files.Path, default_name: str) -> list[Source]:
+        sources: list[Source] = []
+        for inner, written in iter_manifest_items(manifest, place, self.path.parent, self.error_at):
+            item = self._replace_removed_version(written)
+            if resource := self._table.by_api_version(*item.type):
+                decode_item(item, inner, self._table, self.error_at)
+            error_at = partial(self._error_in_object, item, inner)
+            try:
+                metadata = msgspec.convert(item.tree.get("metadata") or {}, _Metadata)
+            except msgspec.ValidationError as error:
+                raise error_at(("metadata",), str(error)) from None
+            name = metadata.name or metadata.generate_name.rstrip("-") or default_name
+            is_namespaced = resource is None or resource.namespaced
+            namespace = (metadata.namespace or "") if is_namespaced else ""
+            sources.append(Source(without_nulls(item.tree), name, error_at, namespace, is_namespaced))
+        return sorted(select_installed_objects(sources, self.notes), key=_creation_order)
+
+    def _replace_removed_version(self, item: ManifestItem) -> ManifestItem:
+        if successor := SUCCESSORS.get(item.type):
+            version, kind = item.type
+            self.notes.append(f"Kubernetes has removed {version}, so each {kind} is created as {successor}.")
+            return item._replace(tree={**item.tree, "apiVersion": successor})
+        return item
+
+    def _merge_namespaces(self, sources: list[Source]) -> list[Source]:
+        """Returns the objects for the run's one namespace, which gets the labels of theirs."""
+        for each in sources:
+            if name := each.name if each.kind == "Namespace" else each.namespace:
+                self.namespaces.add(name)
+                place = f"The namespace {self.namespace}" if self.namespace else "The run's own namespace"
+                if name != self.namespace:
+                    self.notes.append(f"{place} takes the place of {name}.")
+            if each.kind == "Namespace":
+                self.namespace_labels |= each.metadata.get("labels") or {}
+            each.namespace = ""
+        return [each for each in sources if each.kind != "Namespace"]
+
+    def _error_in_object(
+        self, item: ManifestItem, place: config_files.Path, steps: config_files.Path, why: str
+    ) -> ConfigFileError:
+        if item.place is None:
+            return self.error_at((*place, *steps), why)
+        return ConfigFileError(
+            item.place.name, item.place.document.find_line((*item.place.steps, *steps)), "", why
+        )
+
+    def _add_workload(self, workload: Workload, place: config_files.Path) -> None:
+        name = workload.name
+        if name in self.workloads:
+            raise self.error_at((*place, "name"), f"another workload has the name {name} too")
+        sources = self._read_objects(self._piped_manifest or workload.manifest, (*place, "manifest"), name)
+        objects = [each for each in sources if each.kind != "Namespace"]
+        if not objects:
+            raise self.error_at((*place, "manifest"), "it has nothing to copy besides Namespaces")
+        if self.namespace:
+            workload = replace(workload, copies="numbered")
+        elif self._is_manifest and _is_application(objects):
+            workload = replace(workload, copies="namespaces")
+        has_namespaces = workload.copies == "namespaces"
+        sources = add_namespaces(sources) if has_namespaces else self._merge_namespaces(sources)
+        _reject_duplicates(sources)
+        singletons = [each for each in objects if can_exist_only_once(each, keeps_names=has_namespaces)]
+        if len(singletons) < len(objects):
+            for each in singletons:
+                each.is_singleton = True
+        if not has_namespaces:
+            self.notes += describe_broken_references(sources)
+        self.workloads[name] = workload
+        self.sources[name] = sources
+        kinds = count_kinds(each for each in sources if each.is_custom)
+        if kinds and workload.watch and not workload.until:
+            self.notes.append(
+                f"These count as ready when they exist: {kinds}. To wait for more, give --until."
+            )
+
+    def _add_step(self, step: Step, place: config_files.Path) -> None:
+        name = step.workload
+        if name not in self.workloads:
+            hint = suggest_name(name, list(self.workloads), "workloads")
+            raise self.error_at((*place, step.action), f"there is no such workload: {hint}")
+        if not step.create and not self._existing[name]:
+            raise self.error_at((*place, step.action), f"no copy of {name} exists by then: create it first")
+        source = self.find_object(name, step.object)
+        if source is None:
+            hint = suggest_name(step.object, [each.reference for each in self.sources[name]], "objects")
+            raise self.error_at((*place, "object"), f"{name} has no such object: {hint}")
+        if step.scale and source.kind not in SCALABLE and not source.is_custom:
+            raise self.error_at((*place, "scale"), f"a {source.kind} can't be scaled")
+        if step.type == "strategic" and source.is_custom:
+            raise self.error_at((*place, "type"), "custom resources take merge or apply")
+        if step.watchers and not self.workloads[name].watch:
+            raise self.error_at((*place, "watchers"), f"{name} has watch: false")
+        count = self._count_arrivals(step, place)
+        if step.create:
+            self._existing[name] += count
+        elif step.delete:
+            self._existing[name] -= count
+        title = step.name or (f"{step.action} {name}" if len(self.workloads) > 1 else step.action)
+        if any(each.name == title for each in self.steps):
+            if step.name:
+                raise self.error_at((*place, "name"), f"another step has the name {title} too")
+            title += f" (step {len(self.steps) + 1})"
+        self.steps.append(replace(step, name=title, count=count, duration=None))
+
+    def _count_arrivals(self, step: Step, place: config_files.Path) -> int:
+        whole = self.workloads[step.workload].count if step.create else self._existing[step.workload]
+        count = ceil(whole * int(step.count[:-1]) / 100) if isinstance(step.count, str) else step.count
+        if step.has_last_arrival:
+            arrivals = sum(1 for _ in islice(step.arrival_times(self.file.seed), MOST_ARRIVALS + 1))
+            if arrivals < (count or 1):
+                raise self.error_at(
+                    (*place, "arrivals"), f"they end after {arrivals} of {count or whole} copies"
+                )
+            count = count or arrivals
+        count = count or whole
+        if count > MOST_ARRIVALS:
+            raise self.error_at(place, f"a step has at most {MOST_ARRIVALS:,} arrivals")
+        if count > whole and (step.delete or step.scale):
+            raise self.error_at(
+                (*place, "count"), f"the step needs {count} copies, but only {whole} exist by then"
+            )
+        return count
+
+    def _resolve_expectations(self) -> Iterator[Threshold]:
+        units = {}
+        for step in self.steps:
+            may_start_pods = any(each.has_pods or each.is_custom for each in self.sources[step.workload])
+            units[step.name] = rows.list_possible_rows(
+                step, is_watched=self.workloads[step.workload].watch, may_start_pods=may_start_pods
+            )
+        for index, each in enumerate(self.file.expect):
+            if each.step and each.step not in units:
+                hint = suggest_name(each.step, list(units), "steps")
+                raise self.error_at(("expect", index, "step"), f"there is no such step: {hint}")
+            chosen = [each.step] if each.step else list(units)
+            known = {row: unit for step in chosen for row, unit in units[step].items()}
+            if each.row not in known:
+                hint = suggest_name(each.row, list(known), "rows")
+                raise self.error_at(("expect", index, "row"), f"there is no such row: {hint}")
+            is_rate = known[each.row] == "1/s"
+            if is_rate != (each.min is not None):
+                wanted = "min: 100/s" if is_rate else "max: 5s"
+                raise self.error_at(("expect", index), f"{each.row} takes a limit such as {wanted}")
+            for name in chosen:
+                if each.row in units[name]:
+                    yield Threshold(f"{name}: {each.row}", float(each.min or (each.max or 0) * 1e3), is_rate)
+
+
+class _Metadata(msgspec.Struct, rename="camel"):
+    name: str | None = None
+    generate_name: str = ""
+    namespace: str | None = None
+    labels: dict[str, str] | None = None
+    annotations: dict[str, str | None] | None = None
+    owner_references: list[dict[str, Any]] | None = None
+
+
+class _ManifestAsWorkloadFile(ConfigFile):
+    def __init__(self, path: Path) -> None:
+        super().__init__({"workloads": [{"name": "copy", "manifest": path.name or "."}]})
+
+    def error_at(self, _steps: config_files.Path, why: str, _field: str = "") -> ConfigFileError:
+        """Leaves out the field, which the user never wrote."""
+        return ConfigFileError("", 0, "", why)
+
+
+def _creation_order(source: Source) -> tuple[bool, ...]:
+    """A webhook comes after its server, as in most manifests. Before it, it would reject the rest of the copy."""
+    return source.kind != CRD, source.kind.endswith("WebhookConfiguration"), source.has_pods
+
+
+def _is_application(objects: list[Source]) -> bool:
+    """A manifest with placeholders was written for numbered names."""
+    copied = [each for each in objects if each.kind != CRD]
+    return (
+        len(copied) > 1
+        and any(each.is_namespaced for each in copied)
+        and not any(placeholder in str(each.tree) for each in copied for placeholder in (COPY, RUN))
+    )
+
+
+def _reject_duplicates(sources: list[Source]) -> None:
+    seen = set()
+    for each in sources:
+        key = each.tree["apiVersion"], each.reference, each.namespace
+        if key in seen:
+            raise each.error_at(("metadata", "name"), f"{each.reference} would be in one namespace twice")
+        seen.add(key)
+
+
+def _open(path: Path, data: bytes | None) -> ConfigFile:
+    if data is None and path.is_dir():
+        if any(path.glob("[kK]ustomization*")):
+            why = f"it is a kustomization: use kubectl kustomize {path} | kube bench run -"
+            raise ConfigFileError(str(path), 0, "", why)
+        return _ManifestAsWorkloadFile(path)
+    try:
+        data = path.read_bytes() if data is None else data
+    except OSError as error:
+        why = f"cannot read it: {error.strerror}. Name a file, or one of {', '.join(SHIPPED)}"
+        raise ConfigFileError(str(path), 0, "", why) from None
+    if not data.strip():
+        raise ConfigFileError(str(path), 0, "", "the file is empty")
+    trees = []
+    with suppress(DocumentError, msgspec.DecodeError):  # either reader reports it with its line
+        for document in parse_manifest_documents(data):
+            trees.append(msgspec.json.decode(document.json))  # noqa: PERF401  # keeps those before an error
+    if trees and isinstance(trees[0], dict) and {"apiVersion", "kind"} & trees[0].keys():
+        return _ManifestAsWorkloadFile(path)
+    if len(trees) > 1:
+        raise ConfigFileError(str(path), 0, "", "a workload file is one document: put objects under manifest")
+    return ConfigFile(data, str(path))

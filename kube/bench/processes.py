@@ -1,0 +1,71 @@
+"""Runs servers as separate processes, and measures their resource usage."""
+
+import os
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from kube.bench.errors import BenchmarkError
+
+SERVER_PYTHON = "KUBE_BENCH_SERVER_PYTHON"
+"""The environment variable with which --against runs only the server on another version."""
+KUBE = (os.environ.get(SERVER_PYTHON, sys.executable), "-m", "kube.cli.main")
+HAS_PROC = Path("/proc/self/stat").exists()
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        port: int = probe.getsockname()[1]
+        return port
+
+
+@contextmanager
+def directory(below: str | None = None) -> Iterator[Path]:
+    """Yields a temporary directory. Raises BenchmarkError."""
+    try:
+        made = tempfile.TemporaryDirectory(dir=below, prefix="kube-bench-")
+    except OSError as error:
+        raise BenchmarkError(f"cannot make a folder in {below}: {error.strerror}") from None
+    with made:
+        yield Path(made.name)
+
+
+@contextmanager
+def process(command: Sequence[str | Path], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Runs a process and kills it on exit. Its home is the log's directory, so the user's home stays untouched."""
+    with log.open("wb") as output:
+        environment = os.environ | {"HOME": str(log.parent)}
+        started = subprocess.Popen(  # noqa: S603  # runs a server, without a shell
+            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
+        )
+    try:
+        yield started
+    finally:
+        started.kill()
+        started.wait()
+
+
+def require_linux() -> None:
+    if not HAS_PROC:
+        raise BenchmarkError("this benchmark needs Linux, because it reads /proc")
+
+
+def processor_seconds(pids: Iterable[int]) -> float:
+    """Returns the total CPU time of these processes so far."""
+    return sum(
+        time.clock_gettime(~pid << 3 | 2) for pid in pids
+    )  # the clock that clock_getcpuclockid(3) names
+
+
+def megabytes(pid: int | str = "self", kind: str = "VmRSS") -> float:
+    """Returns the RSS of a process in units of 2**20 bytes. VmHWM is the peak, and RssAnon the anonymous part."""
+    require_linux()
+    [kilobytes] = re.findall(rf"{kind}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
+    return int(kilobytes) / 1024

@@ -1,0 +1,237 @@
+"""Renders results as one self-contained HTML page, with the charts and the style of `kube simulate`."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from html import escape
+from math import log10
+
+from kube.bench.reporting import busy, overview
+from kube.bench.reporting.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
+from kube.simulation.scenario.reporting import charts
+from kube.simulation.scenario.reporting.report_style import STYLE
+from kube.simulation.scenario.result import Outage
+
+TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
+    ("B", "KB", "MB"), "Memory"
+)
+"""The default title of a chart, by unit."""
+UNITS = {"1/s": "per second", "/s": "per second", "s": "seconds", "ms": "milliseconds", "us": "microseconds"}
+STEP = 34
+"""The height of a row in a chart."""
+LEFT = 8
+RIGHT = 64
+OWN_STYLE = """
+.charts { align-items: start; }
+header, main > figure { margin-bottom: 16px; }
+main + main { margin-top: 40px; }
+.bar { fill: var(--own); fill-opacity: 0.45; }
+.sample { fill: var(--own); }
+svg .label { fill: var(--text); }
+main > details { margin-bottom: 8px; overflow-x: auto; }
+.wide { grid-column: 1 / -1; }
+td:first-child { white-space: normal; }
+.facts p { margin-bottom: 4px; overflow-wrap: anywhere; }
+.verdict { height: auto; white-space: pre-line; }
+.outage { fill: var(--dim); }
+svg .event { fill: var(--text) !important; }
+.warning { color: var(--c1); }
+"""
+
+
+def page(title: str, results: Sequence[Result]) -> str:
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<meta name="viewport" content="width=device-width">
+<title>kube bench {escape(title)}</title>
+<style>{STYLE}{OWN_STYLE}</style>
+</head>
+<body class="one">
+{"".join(f"<main>{''.join(_section(result))}</main>" for result in results)}
+</body>
+</html>
+"""
+
+
+def plot(result: Result) -> str:
+    """Returns the first chart as an SVG document."""
+    (title, unit), rows = next(iter(_grouped(result).items()))
+    heading = f'<text class="label" x="{LEFT}" y="16" style="font-size: 14px; font-weight: 600">{escape(title)}</text>'
+    drawn, height = _bars(rows, unit, 26)
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {charts.WIDTH} {height}" width="{charts.WIDTH}">\n'
+        f'<style>{STYLE}{OWN_STYLE}</style>\n<rect width="100%" height="100%" fill="var(--card)"/>{heading}\n{drawn}</svg>\n'
+    )
+
+
+def _section(result: Result) -> Iterator[str]:
+    if result.steps:
+        yield from _run_section(result)
+        return
+    notes = "".join(f'<p class="warning">{escape(note)}</p>' for note in result.notes)
+    yield f"<header><h1>{escape(result.benchmark)}</h1><p>{_prose(result.description)}</p></header>"
+    if statements := "".join(f"<p>{escape(line)}</p>" for line in result.statements()):
+        yield f"<figure><h2>{'This run is invalid' if result.invalid else 'The run'}</h2><div>{statements}</div></figure>"
+    yield f"<figure><h2>Figures</h2>{_table(result.table())}{notes}</figure>"
+    yield '<section class="columns charts">'
+    for timeline in sorted(result.timelines, key=lambda each: each.unit):
+        yield _timeline(timeline, [each for each in result.timelines if each.unit == timeline.unit])
+    for title, curves in result.distributions.items():
+        yield _distribution(title, curves)
+    for (title, unit), rows in _grouped(result).items():
+        drawn, height = _bars(rows, unit, 0)
+        better = {row.better for row in rows}
+        remark = f"{better.pop()} is better" if len(better) == 1 else ""
+        yield (
+            f"<figure><h2>{escape(title)}</h2><p>{remark}</p>"
+            f'<svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+        )
+    yield f"</section>{_settings(result)}"
+
+
+def _run_section(result: Result) -> Iterator[str]:
+    outcome, verdict = overview.judge_run(result)
+    reasons = "".join(f"<p>{escape(line)}</p>" for line in overview.list_reasons(result))
+    warnings = "".join(f'<p class="warning">{escape(line)}</p>' for line in busy.warning(result.machine))
+    facts = "".join(
+        f"<p><strong>{escape(key)}:</strong> {escape(value)}</p>"
+        for key, value in overview.list_facts(result)
+    )
+    yield f"<header><h1>{escape(result.benchmark)}</h1></header>"
+    yield f'<figure class="verdict {outcome}"><h3>{escape(verdict)}</h3>{reasons}{warnings}</figure>'
+    timelines = "".join(_timeline(each, result.timelines) for each in result.timelines)
+    width = "wide" if len(result.timelines) > 1 else ""
+    yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{timelines}</section>'
+    if notes := [each for each in result.notes if each not in busy.warning(result.machine)]:
+        yield f'<figure class="facts"><h2>Notes</h2><div>{"".join(f"<p>{escape(each)}</p>" for each in notes)}</div></figure>'
+    for step, load in result.steps.items():
+        if table := overview.build_step_table(result, step):
+            yield f'<section class="columns charts"><figure><h2>{escape(step)}</h2><p>{escape(load)}</p>{_table(table)}</figure>'
+            yield f"{_step_chart(result, step)}</section>"
+    if result.rows:
+        yield f"<details><summary>All figures</summary>{_table(result.table())}</details>"
+    yield f"<details><summary>Method</summary><p>{_prose(result.description)}</p></details>{_settings(result)}"
+
+
+def _step_chart(result: Result, step: str) -> str:
+    titles = [each for each in result.distributions if each.rpartition(": ")[0] == step]
+    main = [f"{step}: {name}" for name in overview.MAIN_TIMES]
+    title = next((each for each in (*main, *titles) if each in titles), None)
+    if title is None:
+        return ""
+    if min(map(len, result.distributions[title].values())) > RANKS.index(80):
+        return _distribution(title, result.distributions[title])
+    rows = [row for row in result.rows if row.name.startswith(title) and not row.too_few_values]
+    if not rows:
+        return ""
+    drawn, height = _bars(rows, "ms", 0)
+    return f'<figure><h2>{escape(title)}</h2><svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+
+
+def _settings(result: Result) -> str:
+    facts = result.settings | result.machine | result.packages
+    listed = "\n".join(f"{name}: {value}" for name, value in facts.items() if value is not None)
+    return f"<details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
+
+
+def _table(table: list[list[str]]) -> str:
+    headings, *lines = table
+    return f"<table>{_cells('th', headings)}{''.join(_cells('td', line) for line in lines)}</table>"
+
+
+def _prose(text: str) -> str:
+    return re.sub("`(.+?)`", r"<code>\1</code>", escape(text))
+
+
+def _cells(tag: str, cells: Sequence[str]) -> str:
+    return f"<tr>{''.join(f'<{tag}>{escape(cell)}</{tag}>' for cell in cells)}</tr>"
+
+
+def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
+    """Groups the rows by chart title and unit."""
+    groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
+    for row in result.rows:
+        if row.chart != PERCENTILES:
+            groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
+    return groups
+
+
+def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
+    """The timelines that are ``alike`` share their scales."""
+    values = [series for each in alike for series in each.series.values()]
+    if timeline.is_stacked:
+        values = [list(map(sum, zip(*each.series.values(), strict=True))) for each in alike]
+    scale = charts.ChartScale(
+        seconds=timeline.period * max(map(len, values)),
+        period=timeline.period,
+        top=1.05 * max(map(max, values)) or 1.0,
+        text=figure,
+        outages=tuple(Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()),
+    )
+    if timeline.is_stacked:
+        drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
+    else:
+        drawn = charts.draw_line_chart(timeline.series, scale)
+    return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {figure(scale.seconds)} s</p>{drawn}</figure>"
+
+
+def _distribution(title: str, curves: dict[str, list[float]]) -> str:
+    """Draws latency by percentile. Each further nine gets the same width, so that the tail is visible."""
+    top = 1.05 * max(max(values, default=0) for values in curves.values()) or 1.0
+    last = RANKS[min(max(2, *map(len, curves.values())), len(RANKS)) - 1]
+    scale = charts.ChartScale(seconds=-1.02 * log10(1 - last / 100), period=1, top=top, text=figure)
+
+    def x(rank: float) -> float:
+        return round(scale.x_coordinate(-log10(1 - rank / 100)), 1)
+
+    shapes = [
+        f'<text class="time" x="{x(rank)}" y="{charts.HEIGHT - 6}">p{rank}</text>'
+        for rank in sorted({50, 90, 99, last})
+        if rank <= last
+    ]
+    for tick in charts.compute_numeric_axis_ticks(top, 4):
+        y = scale.y_coordinate(tick)
+        shapes.append(f'<path class="grid" d="M{x(0)} {y:.1f}H{x(last)}"/>')
+        shapes.append(f'<text class="value" x="{x(0) - 6}" y="{y + 4:.1f}">{figure(tick)}</text>')
+    legend = ""
+    for side, values in curves.items():
+        colour = "l1" if side == "before" else "l0"
+        points = (
+            f"{x(rank)} {scale.y_coordinate(value):.1f}" for rank, value in zip(RANKS, values, strict=False)
+        )
+        shapes.append(f'<path class="line {colour}" d="M{"L".join(points)}"/>')
+        if side:
+            legend += f'<li class="{colour}">{escape(side)}</li>'
+    return (
+        f"<figure><h2>{escape(title)}</h2><p>milliseconds, in the last run</p><ul>{legend}</ul>"
+        f'<svg viewBox="0 0 {charts.WIDTH} {charts.HEIGHT}" role="img">{"".join(shapes)}</svg></figure>'
+    )
+
+
+def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
+    """Draws a bar per median and a dot per sample, on one axis. Also returns the height."""
+    end = max(max(*row.samples, 0) for row in rows) or 1.0
+    bottom = top + STEP * len(rows) + 4
+
+    def x(value: float) -> float:
+        return round(LEFT + (charts.WIDTH - LEFT - RIGHT) * max(0.0, value) / end, 1)
+
+    shapes = [
+        f'<path class="grid" d="M{x(tick)} {top + 16}V{bottom}"/>'
+        f'<text class="time" x="{x(tick)}" y="{bottom + 13}">{figure(tick)}</text>'
+        for tick in charts.compute_numeric_axis_ticks(end, 6)
+    ]
+    for number, row in enumerate(rows):
+        y = top + STEP * number + 20
+        dots = "".join(f'<circle class="sample" cx="{x(each)}" cy="{y + 6}" r="2"/>' for each in row.samples)
+        shapes.append(
+            f'<g class="l{row.side}"><text class="label" x="{LEFT}" y="{y - 4}">{escape(row.name.strip())}</text>'
+            f'<rect class="bar" x="{LEFT}" y="{y}" width="{x(row.median) - LEFT:.1f}" height="12"/>{dots}'
+            f'<text class="label value" x="{charts.WIDTH - 4}" y="{y + 10}">{figure(row.median)}</text></g>'
+        )
+    axis = f"{UNITS.get(unit, unit)} (bar: median, dots: runs)"
+    shapes.append(f'<text class="time" x="{x(end / 2)}" y="{bottom + 29}">{escape(axis)}</text>')
+    return "\n".join(shapes), bottom + 36

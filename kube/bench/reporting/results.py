@@ -1,0 +1,167 @@
+"""The results of a benchmark, in the schema of its JSON file."""
+
+import re
+import statistics
+from collections.abc import Sequence
+from html import escape
+from typing import Annotated, Any, Literal
+
+from msgspec import Meta, Struct
+
+Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
+GENERATOR_CHART = "The load generator"
+SERVER_CHART = "The server's processor time and memory"
+"""The chart of rows that `kube bench run` can measure only in its own cluster."""
+PERCENTILES = "Percentiles"
+"""The chart of rows that the report draws as distributions instead of bars."""
+RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)
+"""The percentiles that describe a distribution."""
+
+
+class Row(Struct):
+    """One measurement."""
+
+    name: str
+    unit: str
+    samples: Annotated[list[Finite], Meta(min_length=1)]
+    bar: Finite | None = None
+    """Unused. Results up to release 0.5.0 have the project's own target here."""
+    better: Literal["less", "more"] = "less"
+    chart: str = ""
+    """The title of the row's chart. Rows with the same title and unit share a scale."""
+    side: int = 0
+    """Selects the row's colour in a chart that compares two sides."""
+    is_detail: bool = False
+    """The row only explains the others, so a change in it is neither better nor worse."""
+    too_few_values: int = 0
+    """The number of values, if it is too low for this percentile. The row is then their maximum, and is not shown."""
+
+    @property
+    def median(self) -> float:
+        return statistics.median(self.samples)
+
+
+class Timeline(Struct):
+    """Values at the end of each period of a run, by name."""
+
+    title: str
+    unit: str
+    period: float
+    """Seconds."""
+    series: dict[str, list[float]]
+    is_stacked: bool = False
+    marks: dict[str, float] = {}
+    """The second at which each step began."""
+
+
+class Threshold(Struct):
+    """A user's limit for the median of a row."""
+
+    row: str
+    limit: float
+    is_minimum: bool
+
+
+class Check(Struct):
+    outcome: Literal["holds", "fails", "not checked"]
+    text: str
+
+
+class Result(Struct, kw_only=True):
+    benchmark: str
+    description: str = ""
+    settings: dict[str, Any] = {}
+    machine: dict[str, Any] = {}
+    packages: dict[str, str] = {}
+    rows: list[Row]
+    timelines: list[Timeline] = []
+    notes: list[str] = []
+    """Caveats about the figures."""
+    summary: list[list[str]] = []
+    """A table, including its header row, that is shown instead of the rows."""
+    server: dict[str, str] = {}
+    """The address and the version of the measured API server."""
+    distributions: dict[str, dict[str, list[Finite]]] = {}
+    """Milliseconds at each of ``RANKS``, by title and side. Outside of a comparison, the only side is ""."""
+    thresholds: list[Threshold] = []
+    checks: list[Check] = []
+    """The outcome of each threshold."""
+    invalid: list[str] = []
+    """The reasons why the run is invalid."""
+    facts: dict[str, str] = {}
+    """What `kube bench run` measured, such as the workload and the nodes."""
+    steps: dict[str, str] = {}
+    """The load of each step, by the prefix of its rows."""
+    alternation: str = ""
+    """An ID that two results share if they were measured by turns. Their samples are then pairs."""
+
+    @property
+    def server_name(self) -> str:
+        return ", ".join(self.server.values())
+
+    def table(self) -> list[list[str]]:
+        return self.summary or [
+            ["", "median", "min", "max", "unit"],
+            *(
+                [row.name, *map(figure, (row.median, min(row.samples), max(row.samples))), row.unit]
+                for row in self.rows
+            ),
+        ]
+
+    def check_thresholds(self) -> list[Check]:
+        rows = {row.name: row for row in self.rows}
+        checks = []
+        for each in self.thresholds:
+            row = rows.get(each.row)
+            if row is None or self.invalid:
+                checks.append(Check("not checked", f"{each.row} has no valid measurement"))
+                continue
+            holds = row.median >= each.limit if each.is_minimum else row.median <= each.limit
+            limit = f"{'at least' if each.is_minimum else 'at most'} {with_unit(each.limit, row.unit)}"
+            text = f"{row.name} is {with_unit(row.median, row.unit)}, and must be {limit}"
+            if row.too_few_values:
+                text += f" (judged by the maximum: a sample of {row.too_few_values} is too small for that percentile)"
+            checks.append(Check("holds" if holds else "fails", text))
+        return checks
+
+    def statements(self) -> list[str]:
+        """Returns the lines that stand beside the table: the server, the thresholds, and what is invalid."""
+        return [
+            *(f"{key}: {value}" for key, value in self.facts.items()),
+            *(f"Server {key}: {value}" for key, value in self.server.items()),
+            *(f"{each.outcome.capitalize()}: {each.text}" for each in self.checks),
+            *(f"Invalid: {why}" for why in self.invalid),
+        ]
+
+
+def figure(value: float) -> str:
+    """Formats a number, as in ``0.0123``, ``26.4`` or ``101,250``."""
+    return f"{value:,.0f}" if abs(value) >= 99.95 else f"{value:.3g}"
+
+
+def with_unit(value: float, unit: str) -> str:
+    return figure(value) + ("/s" if unit == "1/s" else f" {unit}")
+
+
+def percentile(values: Sequence[float], rank: int) -> float:
+    """The smallest value that ``rank`` percent of the values do not exceed."""
+    return sorted(values)[(len(values) * rank + 99) // 100 - 1]
+
+
+def as_text(table: list[list[str]]) -> str:
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    return "\n".join(
+        "   ".join([first.ljust(widths[0]), *map(str.rjust, rest, widths[1:])]).rstrip()
+        for first, *rest in table
+    )
+
+
+def escape_markdown(text: str) -> str:
+    """Also defuses what GitHub adds to Markdown: bare links, mentions, emoji and math."""
+    text = re.sub(r"[\\`*_\[\]|~#$]|:(?=\S)|(?<=www)\.", r"\\\g<0>", " ".join(text.split()))
+    return escape(text, quote=False).replace("@", "@&#8203;")
+
+
+def as_markdown(table: list[list[str]]) -> str:
+    headings, *rows = (f"| {' | '.join(map(escape_markdown, cells))} |\n" for cells in table)
+    return "".join([headings, "|---" * len(table[0]), "|\n", *rows])

@@ -1,0 +1,64 @@
+"""Keeps an eye on a run: its timeline, and whether the load generator keeps up. Does no I/O."""
+
+from collections.abc import Callable
+
+from kube.bench.reporting.results import Timeline
+from kube.bench.running.pods import PHASES
+
+MOST_POINTS = 400
+WINDOW_SECONDS = 0.25
+LEAST_IDLE_SHARE = 0.15
+
+
+class RunTimeline:
+    """Samples the number of pods in each phase, followed by that of ready copies. The period doubles as the run goes on."""
+
+    def __init__(self, began: float) -> None:
+        self._began = began
+        self._period = 0.025
+        self._marks: dict[str, float] = {}
+        self._points: list[tuple[int, ...]] = []
+
+    def advance(self, now: float, count: Callable[[], list[int]]) -> None:
+        while self._began + self._period * (len(self._points) + 1) <= now:
+            self._points.append(tuple(count()))
+            if len(self._points) == MOST_POINTS:
+                del self._points[::2]
+                self._period *= 2
+
+    def mark(self, step: str, now: float) -> None:
+        self._marks[step] = now - self._began
+
+    def build(self, counts: list[int]) -> Timeline:
+        """Shows the copies if the run had no pods."""
+        *pods, copies = (
+            [float(each) for each in values] for values in zip(*self._points, counts, strict=True)
+        )
+        if not any(map(any, pods)):
+            return Timeline(
+                "Copies", "copies", self._period, {"ready": copies}, is_stacked=True, marks=self._marks
+            )
+        order = "ready", "started", "scheduled", "unscheduled", "terminating"
+        series = {name: pods[PHASES.index(name)] for name in order}
+        return Timeline("Pods by phase", "pods", self._period, series, is_stacked=True, marks=self._marks)
+
+
+class OverloadDetector:
+    """Adds up the time in which the generator hardly waited, because it had too much work or got no core."""
+
+    def __init__(self, now: float, idle: float) -> None:
+        self.seconds = 0.0
+        self._began = now
+        self._window = now, idle
+
+    def advance(self, now: float, idle: float) -> None:
+        since, idle_before = self._window
+        if now - since >= WINDOW_SECONDS:
+            if idle - idle_before < LEAST_IDLE_SHARE * (now - since):
+                self.seconds += now - since
+            self._window = now, idle
+
+    @property
+    def is_overloaded(self) -> bool:
+        """More than a hundredth of a step would show in its p99."""
+        return self.seconds > max(1.0, (self._window[0] - self._began) / 100)
