@@ -17,10 +17,11 @@ from kube.bench.running.runner import Run
 from kube.sdk.sources import read_objects
 from tests.bench.manifests import CLAIM, deployment, obj, save, service
 from tests.cli.test_bench_run import measure, medians
-from tests.e2e.harness import REPOSITORY, Kubectl, first_kubectl
+from tests.e2e.harness import Kubectl, first_kubectl
 
-FOLDER = Path(os.environ.get("KUBE_TEST_MANIFESTS", REPOSITORY.parent / "shared/manifests")).absolute()
-PRODUCTS = ["example", *sorted(each.name.removesuffix(".yaml.gz") for each in FOLDER.glob("*.yaml.gz"))]
+FOLDER = os.environ.get("KUBE_TEST_MANIFESTS")
+FILES = sorted(Path(FOLDER).absolute().glob("*.yaml.gz")) if FOLDER else []
+PRODUCTS = {"example": None} | {each.name.removesuffix(".yaml.gz"): each for each in FILES}
 HARMLESS_WITH_SIMULATED_PODS = "--allow cloud,cluster,disks,nodes,permissions,scheduling"
 
 
@@ -28,7 +29,7 @@ def read_product(name):
     if name == "example":
         volume = {"name": "a", "persistentVolumeClaim": {"claimName": "web"}}
         return [deployment(volumes=[volume]), service(), obj("PersistentVolumeClaim", spec=CLAIM)]
-    return [each.tree for each in read_objects(gzip.decompress((FOLDER / f"{name}.yaml.gz").read_bytes()))]
+    return [each.tree for each in read_objects(gzip.decompress(PRODUCTS[name].read_bytes()))]
 
 
 def install(kubectl, trees):
