@@ -26,7 +26,7 @@ from kube.actors.runtime.turns import MessageDispatcher
 from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.concurrency.backpressure import BACKPRESSURE
+from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
 from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.concurrency.timers import Timer
@@ -43,6 +43,7 @@ minimum timeout for each step of an actor's shutdown.
 class ActorSystemServices(Protocol):
     """The part of `ActorSystem` that an `ActorCell` uses."""
 
+    backpressure: Backpressure
     clock: Clock
     jitter: SeededRandom
     stopwatch: Callable[[], float]
