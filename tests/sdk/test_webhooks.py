@@ -219,6 +219,7 @@ async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_
 async def test_an_operator_with_webhooks_is_ready_before_it_can_list():
     operator = Operator([Controller(SiteV2, do_nothing)], webhooks=[Webhook(Site, convert=[to_v2, from_v2])])
     async with Cluster(**BARE, manifests=[Site, SiteV2]) as cluster:
+        await cluster.client.discover(SiteV2)
         cluster.faults.fail(resource="sites")
         async with (
             operator.running(cluster.client, listen=("127.0.0.1", 0)) as url,

@@ -426,7 +426,8 @@ def test_a_budget_is_spent_on_every_kind_of_fault() -> None:
         await forever()
 
     whole = shaken(operator)
-    budget = whole.seconds - sum(each.seconds for each in whole.outcomes[3:]) - 0.3
+    # The durations are rounded, so aim at the middle of the third trial.
+    budget = whole.seconds - sum(each.seconds for each in whole.outcomes[3:]) - 0.7
     result = shaken(operator, budget=budget)
     kinds = [each.trial.partition(":")[0] for each in result.outcomes if each.verdict == "clean"]
     assert (kinds, result.planned, exit_status(result)) == (["kill", "lose-answer", "fail"], 6, 0)

@@ -7,7 +7,7 @@ import pytest
 
 from kube import Cluster, Controller, Operator, Webhook
 from kube.simulation import LoopClock
-from tests.interruptions.sweep import at_each_iteration
+from tests.integration.interruptions.sweep import at_each_iteration
 from tests.sdk.sites import Site, site, stored
 from tests.sdk.test_deployed_controller import BARE, do_nothing, secret
 

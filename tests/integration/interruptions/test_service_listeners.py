@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 import pytest
 
 from kube import Cluster, ImageRule
-from tests.interruptions.sweep import at_each_real_iteration
+from tests.integration.interruptions.sweep import at_each_real_iteration
 
 MANIFESTS = """
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}

@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 
 from kube import NotFoundError
-from tests.interruptions.sweep import at_each_iteration
-from tests.interruptions.test_controller import new_cluster
+from tests.integration.interruptions.sweep import at_each_iteration
+from tests.integration.interruptions.test_controller import new_cluster
 from tests.sdk.sites import Site, site
 from tests.sdk.test_webhooks import SiteV2, from_v2, serving, to_v2
 

@@ -8,7 +8,7 @@ import pytest
 
 from kube.base.callbacks import call_host_function
 from kube.client.http.limiter import STALL_SECONDS, RequestLimiter
-from tests.interruptions.sweep import at_each_iteration
+from tests.integration.interruptions.sweep import at_each_iteration
 
 
 @pytest.mark.parametrize("seconds", [0.1, 2 * STALL_SECONDS], ids=["queue", "reserve"])

@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 
 from kube.store import LockLostError, StoreError
-from tests.interruptions.sweep import at_each_iteration
-from tests.interruptions.test_controller import new_cluster
+from tests.integration.interruptions.sweep import at_each_iteration
+from tests.integration.interruptions.test_controller import new_cluster
 
 pytestmark = pytest.mark.long
 

@@ -19,7 +19,7 @@ from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.simulation import LoopClock
 from kube.store.local import LocalStore, StoreConfig
-from tests.interruptions.sweep import at_each_iteration
+from tests.integration.interruptions.sweep import at_each_iteration
 
 PREFIX = b"/test/"
 KEYS = [PREFIX + b"default/%05d" % number for number in range(3 * PAGE)]

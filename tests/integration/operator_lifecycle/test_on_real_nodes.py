@@ -10,8 +10,8 @@ from kube import Client, Cluster, Operator
 from kube.cri.interface import RuntimeUnavailableError
 from kube.testing import serving_certificate
 from tests.cri.gate import refuse
+from tests.integration.operator_lifecycle.story import NAMESPACES, TIMEOUT, Story, wait_until, write_releases
 from tests.sdk.contract.world import manifest
-from tests.sdk.lifecycle.story import NAMESPACES, TIMEOUT, Story, wait_until, write_releases
 from tests.sdk.test_cronjob_example import EXAMPLE, V1, cron_job
 from tests.sdk.test_deployed_controller import BARE
 

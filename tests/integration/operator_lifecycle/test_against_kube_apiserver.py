@@ -9,8 +9,8 @@ import aiohttp
 import pytest
 
 from kube import Client
+from tests.integration.operator_lifecycle.story import Story, wait_until, write_releases
 from tests.real_apiserver import real_apiserver
-from tests.sdk.lifecycle.story import Story, wait_until, write_releases
 from tests.sdk.test_webhooks import write_certificate
 from tests.store.servers import free_port
 
