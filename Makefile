@@ -3,7 +3,7 @@
 # make test-long  run the long tests: seeds, the manual's examples, real nodes
 # make check      check format, lint, import contracts and types
 # make generate   rewrite all generated files
-# make release-check  check the types for other platforms, and replay the planted bugs
+# make release-check  as root: check wheels, types and quick tests for Windows and macOS, and replay the planted bugs
 # make docs       build the manual as a site in site/
 # make bench      run the benchmarks
 # make sim        run the whole cluster under faults, each seed under two PYTHONHASHSEEDs. SEEDS is the number of
@@ -27,7 +27,7 @@ FIRST ?= 1
 # Without cached bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up test test-long lint check generate release-check docs format install bench sim mutants clean
+.PHONY: up test test-long test-mutants lint check generate release-check docs format install bench sim mutants clean
 
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
@@ -48,7 +48,12 @@ lint: $(DEV)
 
 check: lint types-linux
 
-release-check: types-darwin types-win32
+release-check: types-darwin types-win32 test-mutants
+	.ci/wheels
+	.ci/like-macos $(PYTEST) -m 'not long and not slow'
+	.ci/wine tests
+
+test-mutants: $(DEV)
 	$(PYTEST) -m slow tests/simulation/test_mutants.py
 
 generate: $(DEV)

@@ -225,6 +225,8 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
             ).parent
         path = os.pathsep.join(filter(None, [str(root), os.environ.get("PYTHONPATH")]))
         environment = os.environ | {"PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+        if os.name == "nt":  # the worker shares this command's streams
+            environment["PYTHONIOENCODING"] = "utf-8"
         is_server_only = python != sys.executable and name in FROM_WORKLOAD_FILES
         if is_server_only:
             environment[SERVER_PYTHON] = python

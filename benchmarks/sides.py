@@ -10,6 +10,7 @@ from typing import NamedTuple
 import click
 
 from benchmarks.harness import BenchmarkError, Parser, load, parse
+from kube.base.shell import split_command
 from kube.cli.errors import CommandError
 
 
@@ -60,7 +61,7 @@ def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> 
         raise click.UsageError("--baseline can only be used with kube bench operator, and without --against")
     own, program = split_program(arguments)
     try:
-        baseline = shlex.split(options.baseline)
+        baseline = split_command(options.baseline)
     except ValueError as error:
         raise click.UsageError(f"--baseline is not a command line: {error}") from None
     if not baseline or not program[1:]:

@@ -18,6 +18,10 @@ jobs:
       with:
         python-version: "3.11"
     - run: make check types-darwin types-win32 docs
+    - if: startsWith(github.ref, 'refs/tags/v')
+      uses: actions/upload-pages-artifact@v4
+      with:
+        path: site/
 
   test:
     strategy:
@@ -35,6 +39,18 @@ jobs:
     # These are the commands of `make test`, whose Makefile needs a POSIX system.
     - run: python -m pip install --constraint constraints.txt --editable ".[dev]"
     - run: python -m pytest -n auto -m "not long and not slow"
+    - run: python -m pytest tests/platforms/installed/first_steps.py
+
+  test-long:
+    if: github.event_name == 'push'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+    - uses: actions/checkout@v7
+    - uses: actions/setup-python@v7
+      with:
+        python-version: "3.11"
+    - run: make test-long test-mutants
 
   # Building runs code from many packages, so it must not have the permission to publish.
   build:
@@ -59,7 +75,7 @@ jobs:
         if-no-files-found: error
 
   publish:
-    needs: [check, test, build]
+    needs: [check, test, test-long, build]
     runs-on: ubuntu-latest
     environment: pypi
     permissions:
@@ -70,3 +86,16 @@ jobs:
         name: dist
         path: dist/
     - uses: pypa/gh-action-pypi-publish@release/v1
+
+  publish-site:
+    needs: publish
+    runs-on: ubuntu-latest
+    environment:
+      name: github-pages
+      url: ${{ steps.site.outputs.page_url }}
+    permissions:
+      id-token: write
+      pages: write
+    steps:
+    - id: site
+      uses: actions/deploy-pages@v4

@@ -41,7 +41,7 @@ def directory(below: str | None = None) -> Iterator[Path]:
 def process(command: Sequence[str | Path], log: Path) -> Iterator[subprocess.Popen[bytes]]:
     """Runs a process and kills it on exit. Its home is the log's directory, so the user's home stays untouched."""
     with log.open("wb") as output:
-        environment = os.environ | {"HOME": str(log.parent)}
+        environment = os.environ | dict.fromkeys(("HOME", "USERPROFILE"), str(log.parent))
         started = subprocess.Popen(  # noqa: S603  # runs a server, without a shell
             command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
         )

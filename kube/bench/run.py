@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from kube.base.shell import split_command
 from kube.bench import rows
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.connection import Endpoint
@@ -186,7 +187,7 @@ def _is_simulated(node: Tree) -> bool:
 def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[list[str], Tree]:
     """Returns the flags of `kube up`, and the content of its --simulation."""
     try:
-        flags = shlex.split(options.up or "")
+        flags = split_command(options.up or "")
     except ValueError as error:
         raise BenchmarkError(f"--up is not a list of options: {error}") from None
     if options.nodes is not None:

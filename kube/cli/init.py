@@ -55,4 +55,5 @@ def init(template: str, directory: Path) -> None:
     click.echo(f"Wrote {', '.join(names)}. Next:")
     if packages:
         click.echo(f"  {build_pip_install_command(*packages)}")
-    click.echo(f"  cd {shlex.quote(str(directory))} && {command}")
+    separator = ";" if os.name == "nt" else " &&"  # the PowerShell that comes with Windows has no &&
+    click.echo(f"  cd {shlex.quote(str(directory))}{separator} {command}")

@@ -1,6 +1,7 @@
 """The top-level ``kube`` command group."""
 
 import gc
+import io
 import os
 import signal
 import sys
@@ -176,6 +177,10 @@ def main() -> None:
     # If stdout is closed, the next file opened would get descriptor 1. Let /dev/null take it.
     if sys.stdout is None:
         sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115  # stdout stays open until the process exits
+    if os.name == "nt":  # pipes and files default to a legacy code page, which lacks most characters
+        for stream in (sys.stdout, sys.stderr):
+            if isinstance(stream, io.TextIOWrapper):
+                stream.reconfigure(encoding="utf-8", errors=stream.errors)
     gc.set_threshold(20_000)  # a command begins with imports, which create many objects and little garbage
     try:
         kube.main(prog_name="kube", standalone_mode=False)

@@ -5,13 +5,13 @@ environment variables and ports in place while ``kube shake`` kills and restarts
 """
 
 import asyncio
-import shlex
 from collections.abc import Callable
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Final
 
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.apimachinery import serializer
+from kube.base.shell import split_command
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
@@ -99,7 +99,7 @@ class _OperatorPodProcess(SubprocessProgram):
     ) -> None:
         assert pod.launch is not None
         self._launch = pod.launch
-        words = shlex.split(command) if isinstance(command, str) else [*map(str, command)]
+        words = split_command(command) if isinstance(command, str) else [*map(str, command)]
         variables = {name: value for name, value in pod.environment.items() if is_safe_env_var(name)}
         super().__init__(
             self._launch.command(words),

@@ -133,7 +133,9 @@ class SubprocessProgram(RestartableProgram):
         *,
         prefix: Sequence[str] = (),
     ) -> None:
-        shell = ("cmd", "/c") if sys.platform == "win32" else ("/bin/sh", "-c")
+        # cmd.exe does not understand the quoting of an argument list, so Popen must get the line as it is.
+        self._uses_cmd = os.name == "nt" and isinstance(command, str)
+        shell = () if self._uses_cmd else ("/bin/sh", "-c")
         self._words = (*prefix, *((*shell, command) if isinstance(command, str) else map(str, command)))
         self._environment = _build_environment(folder, config) | dict(variables)
         self._output = folder / "output"
@@ -153,6 +155,7 @@ class SubprocessProgram(RestartableProgram):
                     stderr=output,
                     env=self._environment,
                     start_new_session=True,
+                    shell=self._uses_cmd,
                 )
             except OSError as error:
                 raise ShakeSetupError(f"cannot start {self._words[0]}: {error.strerror}") from None

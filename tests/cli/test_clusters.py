@@ -26,6 +26,7 @@ from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
 from tests.e2e.harness import READY, interrupt, kube, said
+from tests.platforms.home import home_variables, set_home
 from tests.store.servers import free_port
 
 pytestmark = pytest.mark.long
@@ -45,7 +46,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
             text=True,
             timeout=60,
             check=False,
-            env={**os.environ, "HOME": str(tmp_path), "KUBECONFIG": ""},
+            env={**os.environ, **home_variables(tmp_path), "KUBECONFIG": ""},
         )
 
     yield run
@@ -185,7 +186,7 @@ def test_no_process_but_the_clusters_own_is_ended(run: Run, tmp_path: Path) -> N
         [sys.executable, "-c", HOLDER],
         stdout=subprocess.PIPE,
         text=True,
-        env={**os.environ, "HOME": str(tmp_path)},
+        env={**os.environ, **home_variables(tmp_path)},
     )
     try:
         said(process, "taken")
@@ -236,7 +237,7 @@ def test_up_runs_without_a_standard_output(run: Run, tmp_path: Path) -> None:
     process = subprocess.Popen(
         f"exec {shlex.quote(sys.executable)} -m kube up --port 0 {' '.join(SMALL)} >&-",
         shell=True,
-        env={**os.environ, "HOME": str(tmp_path)},
+        env={**os.environ, **home_variables(tmp_path)},
     )
     while listed(run) != {"default": "running"}:
         assert process.poll() is None
@@ -248,7 +249,7 @@ def test_a_pipe_that_other_programs_share_stays_blocking(tmp_path: Path) -> None
     reading, writing = os.pipe()
     command = [sys.executable, "-m", "kube", "up", "--port", "0", *SMALL]
     with open(reading, "rb") as output, open(writing, "wb") as shared:  # noqa: PTH123  # descriptors
-        environment = {**os.environ, "HOME": str(tmp_path)}
+        environment = {**os.environ, **home_variables(tmp_path)}
         process = subprocess.Popen(command, stdout=shared, stderr=shared, env=environment)
         try:
             assert b"is ready" in output.readline()
@@ -269,7 +270,7 @@ def test_clusters_that_start_together_each_get_a_name_and_a_context(run: Run, tm
 def test_a_name_can_be_taken_while_another_command_checks_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("HOME", str(tmp_path))
+    set_home(monkeypatch, tmp_path)
     done = threading.Event()
 
     def check() -> None:
@@ -313,7 +314,7 @@ def test_a_merged_entry_that_is_not_renewed_is_reported(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setenv("HOME", str(tmp_path))
+    set_home(monkeypatch, tmp_path)
     monkeypatch.setattr("kube.client.kubeconfig.writer.LOCK_SECONDS", 0.1)
     kubeconfig.write(tmp_path / ".kube/config", kubeconfig.build_kubeconfig("kube-actors", server, ca=b"old"))
     if is_locked:

@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 from tests.e2e.harness import start, stop
+from tests.platforms.home import home_variables
 from tests.store.servers import free_port
 
 CONFIG = {
@@ -30,7 +31,7 @@ def kube(*arguments: str, home: Path) -> subprocess.CompletedProcess[str]:
         text=True,
         timeout=60,
         check=False,
-        env={**os.environ, "HOME": str(home)},
+        env={**os.environ, **home_variables(home)},
     )
 
 
@@ -161,7 +162,7 @@ def test_an_early_ctrl_c_ends_the_command_at_once(command: str, tmp_path: Path) 
         text=True,
         timeout=30,
         check=False,
-        env={**os.environ, "HOME": str(tmp_path)},
+        env={**os.environ, **home_variables(tmp_path)},
     )
     assert done.returncode == -signal.SIGINT
     assert done.stdout + done.stderr == ""

@@ -30,6 +30,7 @@ from tests.conformance.rest import TABLE
 from tests.cri.gate import require_user_namespaces
 from tests.cri.images.building import Built, entry, layer
 from tests.e2e.harness import READY, REPOSITORY
+from tests.platforms.home import home_variables
 from tests.store.servers import free_port
 
 SECRET = {
@@ -98,7 +99,7 @@ class Machine:
         self.kubeconfig = home / ".kube/kube-actors.yaml"
         self.facts: dict[str, str] = {}
         self._environment = {
-            "HOME": str(home),
+            **home_variables(home),
             "PYTHONPATH": str(REPOSITORY),
             "PATH": os.defpath + ":/usr/sbin",
         }

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.e2e.harness import REPOSITORY, interrupt, kube, said
 from tests.etcd.server.conftest import Etcdctl, etcdctl_binary
+from tests.platforms.home import home_variables
 
 
 async def test_etcdctl_sees_what_the_api_server_keeps(tmp_path: Path) -> None:
@@ -33,7 +34,7 @@ def test_etcd_port_is_refused_with_another_store(tmp_path: Path) -> None:
         timeout=30,
         check=False,
         cwd=REPOSITORY,
-        env={"HOME": str(tmp_path)},
+        env=home_variables(tmp_path),
     )
     assert done.returncode == 2
     assert "--etcd-port is for a store in this process: with --store, use that etcd's own port" in done.stderr

@@ -19,6 +19,7 @@ from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
+from tests.platforms.home import home_variables
 from tests.store.servers import DISTRO, Server, etcd_binary, free_port
 
 DOCUMENTS = sorted([REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md")])
@@ -83,7 +84,7 @@ def run(arguments: list[str], folder: Path, home: Path) -> None:
         text=True,
         check=False,
         cwd=folder,
-        env={**os.environ, "HOME": str(home)},
+        env={**os.environ, **home_variables(home)},
     )
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -176,7 +177,7 @@ def test_commands(document: Path, tmp_path: Path) -> None:
     (home / "bin" / "kubectl").symlink_to(Path(kubectl_path).resolve())
     environment = {
         **os.environ,
-        "HOME": str(home),
+        **home_variables(home),
         "ETCDCTL_DIAL_TIMEOUT": f"{READY}s",
         "ETCDCTL_COMMAND_TIMEOUT": f"{READY}s",
         "PATH": f"{home / 'bin'}{os.pathsep}{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",

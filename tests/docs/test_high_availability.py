@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, said
+from tests.platforms.home import home_variables
 from tests.store.servers import free_port
 
 pytestmark = pytest.mark.long
@@ -52,7 +53,7 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 cwd=REPOSITORY,
-                env={**os.environ, "HOME": str(tmp_path)},
+                env={**os.environ, **home_variables(tmp_path)},
             )
         )
         return running[-1]

@@ -10,6 +10,7 @@ import pytest
 
 from tests.docs.test_documents import SNIPPETS
 from tests.e2e.harness import REPOSITORY
+from tests.platforms.home import home_variables
 
 
 def run(*command, **settings):
@@ -42,7 +43,7 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
 
     home = tmp_path / "home"
     home.mkdir()
-    outside = {"cwd": home, "env": {**environment, "HOME": str(home)}}
+    outside = {"cwd": home, "env": {**environment, **home_variables(home)}}
     assert run(made.env_exe, "-c", "import kube; print(kube.__file__)", **outside).startswith(str(tmp_path))
     for command in ("kube", "kube-actors"):
         assert "kube-actors" in run(f"{made.bin_path}/{command}", "version", **outside)

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from tests.platforms.home import home_variables
 from tests.store.waiting import sleeps_until_exit
 
 REPOSITORY = Path(__file__).parents[2]
@@ -49,7 +50,7 @@ def kube(home: Path, *arguments: str) -> subprocess.Popen[str]:
         stderr=subprocess.STDOUT,
         text=True,
         cwd=home,
-        env={**os.environ, "HOME": str(home), "PYTHONPATH": str(REPOSITORY)},
+        env={**os.environ, **home_variables(home), "PYTHONPATH": str(REPOSITORY)},
     )
 
 
@@ -132,7 +133,7 @@ class Kubectl:
         self.home = home
         self.environment = {
             "PATH": os.environ["PATH"],
-            "HOME": str(home),
+            **home_variables(home),
             "TMPDIR": str(home),
             "KUBECONFIG": str(kubeconfig),
             "KUBE_EDITOR": os.environ.get("KUBE_EDITOR", "true"),

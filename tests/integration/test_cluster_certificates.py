@@ -20,6 +20,7 @@ from kube.base.clock import SystemClock
 from kube.base.wire import certificate, pem
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
+from tests.platforms.home import set_home
 
 DAY = 86_400
 BARE = {"nodes": 0, "controllers": (), "scheduler": False, "listen": ("127.0.0.1", 0)}
@@ -80,7 +81,7 @@ def period(text: bytes) -> tuple[float, float]:
 async def test_a_running_cluster_renews_all_certificates(
     days: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("HOME", str(tmp_path))
+    set_home(monkeypatch, tmp_path)
     monkeypatch.setattr(tls, "CHECK_SECONDS", 0.01)
     monkeypatch.setattr(up_process, "CHECK_SECONDS", 0.01)
     clock, path = ShiftedClock(), tmp_path / "config"

@@ -14,6 +14,7 @@ import yaml
 from kube import ApiError, Client, Cluster, ConflictError, Controller
 from kube.simulation import LoopClock, run
 from tests.e2e.harness import READY, REPOSITORY
+from tests.platforms.home import home_variables
 from tests.real_apiserver import real_apiserver
 from tests.sdk.contract.world import CRD as WITHOUT_STATUS
 from tests.sdk.contract.world import manifest
@@ -264,7 +265,7 @@ def _rights():
 @pytest.mark.long
 async def test_two_processes_of_the_example_take_turns_on_a_real_api_server(tmp_path):
     async def start():
-        environment = {"KUBECONFIG": str(server.kubeconfig_of("websites")), "HOME": str(tmp_path)}
+        environment = {"KUBECONFIG": str(server.kubeconfig_of("websites")), **home_variables(tmp_path)}
         process = await asyncio.create_subprocess_exec(sys.executable, EXAMPLE, env=environment, stderr=-1)
         parts.push_async_callback(process.communicate)
         parts.callback(lambda: process.returncode is None and process.kill())

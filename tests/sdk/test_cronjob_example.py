@@ -12,6 +12,7 @@ import yaml
 from kube import Client, Cluster, ForbiddenError, ImageRule
 from kube.testing import serving_certificate, shake
 from tests.e2e.harness import REPOSITORY
+from tests.platforms.home import home_variables
 from tests.real_apiserver import real_apiserver
 from tests.sdk.contract.world import manifest
 from tests.sdk.test_deployed_controller import BARE
@@ -114,7 +115,7 @@ async def test_its_manifests_deploy_it(tmp_path):
     rule = ImageRule(
         image="example.com/cronjobs",
         command=command,
-        environment={"LISTEN_HOST": "127.0.0.1", "HOME": str(tmp_path)},
+        environment={"LISTEN_HOST": "127.0.0.1", **home_variables(tmp_path)},
     )
     async with Cluster(listen=("127.0.0.1", 0), programs=[rule], controllers=("*", "-job")) as cluster:
         client = cluster.client

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import REPOSITORY, missing
+from tests.platforms.home import home_variables
 
 GUIDE = REPOSITORY / "docs/start/testing-operators.md"
 WAIT = "        kube_server.client.wait_for("
@@ -40,7 +41,7 @@ def test_the_guides_test_is_short_and_its_failure_names_the_cause(tmp_path: Path
         text=True,
         check=False,
         cwd=tmp_path,
-        env={**os.environ, "HOME": str(tmp_path), "KUBECONFIG": os.devnull, "PATH": path},
+        env={**os.environ, **home_variables(tmp_path), "KUBECONFIG": os.devnull, "PATH": path},
     )
     assert "2 failed" in done.stdout, done.stdout + done.stderr
     failures = done.stdout.partition("short test summary")[0].split("_ test_the_shop_is_served _")[1:]

@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+from tests.platforms.home import home_variables
+
 TESTS = """
 import asyncio, os, pytest
 import kubernetes.config, kubernetes.aio.config, kubernetes_asyncio.config
@@ -40,7 +42,7 @@ def test_clients_that_have_read_the_outer_kubeconfig_use_the_cluster_of_the_test
     (tmp_path / "test_clients.py").write_text(TESTS)
     outer = {
         "KUBECONFIG": str(kube_kubeconfig),
-        "HOME": str(tmp_path),
+        **home_variables(tmp_path),
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
     }
     subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, env=os.environ | outer, check=True)

@@ -10,6 +10,7 @@ import pytest
 
 from tests.docs.test_documents import blocks
 from tests.e2e.harness import REPOSITORY
+from tests.platforms.home import home_variables
 
 pytestmark = pytest.mark.long
 
@@ -82,7 +83,7 @@ class TestSettings:
 
 
 def run_pytest(folder, *arguments, hash_seed="1"):
-    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "HOME": str(folder)}
+    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, **home_variables(folder)}
     command = [sys.executable, "-m", "pytest", *arguments]
     return subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, check=False

@@ -2,14 +2,21 @@
 
 uvloop forks the whole process to start a subprocess, which blocks the event loop for 10 ms in a process that
 runs a cluster. Python's subprocess module avoids copying the process by using vfork.
+
+It also works on Windows' selector loop, where asyncio can't start processes. On Windows, stdin can't be a pipe.
 """
 
 import asyncio
 import os
 import subprocess
+import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import IO, Any, cast
+
+if sys.platform == "win32":
+    from kube.base.process import windows_jobs
 
 
 class _UvloopPipe:
@@ -92,11 +99,26 @@ class Process:
         if pipe is None:
             return None
         reader = asyncio.StreamReader()
+        if os.name == "nt":  # neither event loop can wait for an anonymous pipe
+            threading.Thread(
+                target=self._copy_pipe, args=(pipe, reader), name="kube pipe", daemon=True
+            ).start()
+            return reader
         transport, _ = await self._loop.connect_read_pipe(
             lambda: asyncio.StreamReaderProtocol(reader), self._wrap_pipe(pipe)
         )
         self._transports.append(transport)
         return reader
+
+    def _copy_pipe(self, pipe: IO[bytes], reader: asyncio.StreamReader) -> None:
+        """Runs in a thread. It waits for the loop after each chunk, so that a fast writer can't fill the memory."""
+        delivered = threading.Semaphore(0)
+        with pipe, suppress(RuntimeError):  # the loop is closed
+            while data := os.read(pipe.fileno(), 65536):
+                self._loop.call_soon_threadsafe(reader.feed_data, data)
+                self._loop.call_soon_threadsafe(delivered.release)
+                delivered.acquire(timeout=1)
+            self._loop.call_soon_threadsafe(reader.feed_eof)
 
     def kill(self) -> None:
         self._running.kill()
@@ -128,9 +150,14 @@ async def _read_all(stream: asyncio.StreamReader | None) -> bytes:
 
 async def start_process(*command: str, **options: Any) -> Process:
     """Starts a subprocess. ``options`` are passed to ``subprocess.Popen``. Raises OSError."""
-    running = subprocess.Popen(command, **options)  # noqa: ASYNC220, S603  # blocks only until the process has started
+    if sys.platform == "win32" and options.get("start_new_session"):
+        options["creationflags"] = windows_jobs.CREATE_SUSPENDED | subprocess.CREATE_NEW_PROCESS_GROUP
+    arguments = command[0] if options.get("shell") else command
+    running = subprocess.Popen(arguments, **options)  # noqa: ASYNC220, S603  # blocks only until the process has started
     process = Process(running)
     try:
+        if sys.platform == "win32" and options.get("start_new_session"):
+            windows_jobs.resume_in_new_job(running.pid)
         await process.connect_stdio_pipes()
     except BaseException:
         process.kill()
@@ -142,7 +169,19 @@ async def start_process(*command: str, **options: Any) -> Process:
     return process
 
 
-async def communicate_or_kill(process: Process | asyncio.subprocess.Process) -> tuple[bytes, bytes]:
+AnyProcess = Process | asyncio.subprocess.Process
+
+
+async def create_subprocess(*command: str, **options: Any) -> AnyProcess:
+    """Like ``asyncio.create_subprocess_exec``, but on Windows it works on both loops, and with ``kill_group``."""
+    if sys.platform == "win32" and isinstance(
+        asyncio.get_running_loop(), asyncio.SelectorEventLoop | asyncio.ProactorEventLoop
+    ):
+        return await start_process(*command, **options)
+    return await asyncio.create_subprocess_exec(*command, **options)
+
+
+async def communicate_or_kill(process: AnyProcess) -> tuple[bytes, bytes]:
     """Waits for the process to exit and returns (stdout, stderr). Kills the process if the wait is cancelled."""
     try:
         return await process.communicate()

@@ -8,6 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+if sys.platform == "win32":
+    from kube.base.process import windows_jobs
+
 _PROC: Final = Path("/proc")
 
 
@@ -40,9 +43,11 @@ def has_process_exited(mark: str) -> bool | None:
 
 
 def kill_group(pid: int) -> None:
-    """Kills a session leader and its whole process group. Raises OSError."""
+    """Kills a session leader and its whole process group. On Windows, it must come from ``start_process``.
+    Raises OSError.
+    """
     if sys.platform == "win32":
-        os.kill(pid, signal.SIGTERM)  # Windows has no process groups, so this kills only the process
+        windows_jobs.kill_job(pid)
     else:
         os.killpg(pid, signal.SIGKILL)
 

@@ -133,3 +133,8 @@ def is_flag_set(name: str) -> bool:
     """Returns whether the user set the flag explicitly."""
     source = click.get_current_context().get_parameter_source(name)
     return source not in (None, ParameterSource.DEFAULT)
+
+
+def detect_shell() -> str:
+    """Returns "powershell" on Windows, unless a Unix shell such as Git Bash has set SHELL. Otherwise returns "sh"."""
+    return "powershell" if os.name == "nt" and "SHELL" not in os.environ else "sh"

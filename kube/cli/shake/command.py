@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from kube.base import logging
+from kube.base.shell import split_command
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import (
     add_image_registry_options,
@@ -220,7 +221,7 @@ def _parse_programs(
     programs: tuple[str, ...], words: tuple[str, ...]
 ) -> tuple[str, tuple[str, ...], tuple[str, ...]]:
     """Returns the operator's image (or ""), its command, and the rules for other pods. Raises ValueError."""
-    is_repeated = any(tuple(shlex.split(each.partition("=")[2])) == words for each in programs if words)
+    is_repeated = any(tuple(split_command(each.partition("=")[2])) == words for each in programs if words)
     if is_repeated or not (programs or words):
         raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
     if words:
@@ -230,7 +231,7 @@ def _parse_programs(
         raise ValueError(
             f"--program takes IMAGE=COMMAND, as in controller=./bin/manager, not {programs[0]!r}"
         )
-    return image, tuple(shlex.split(command)), programs[1:]
+    return image, tuple(split_command(command)), programs[1:]
 
 
 def _flag_to_args(name: str, value: Any) -> list[str]:

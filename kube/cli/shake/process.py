@@ -4,7 +4,6 @@ import asyncio
 import ctypes
 import gc
 import os
-import shlex
 import signal
 import sys
 from pathlib import Path
@@ -16,6 +15,8 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
 
 from kube.base.process.pids import descendants, kill_all
+from kube.base.shell import format_export
+from kube.cli.flags.options import detect_shell
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run, run_until_stopped
 from kube.cli.shake.reports import ShakeReportWriter
@@ -102,7 +103,7 @@ class ShakeCommandRunner:
         self._publish_report_once()
         with TemporaryDirectory(prefix="kube-shake-") as folder:
             kubeconfig.write(path := Path(folder, "kubeconfig"), cluster.kubeconfig())
-            export = f"export KUBECONFIG={shlex.quote(str(path))}"
+            export = format_export("KUBECONFIG", str(path), detect_shell())
             click.echo(f"The cluster and the operator run until Ctrl-C: {export}", err=True)
             await cluster.wait()
 

@@ -1,7 +1,7 @@
 """``kube token`` and ``kube env``: tokens for machines that join a cluster, and for HTTP clients."""
 
 import json
-import shlex
+import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar
@@ -10,10 +10,11 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
+from kube.base.shell import format_export
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.leader_election import DURATION
-from kube.cli.flags.options import output_option
+from kube.cli.flags.options import detect_shell, output_option
 from kube.cli.runner import run
 from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.cli.token import calls
@@ -101,14 +102,21 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
 @click.option(
     "--role", default="cluster-admin", show_default=True, help="The token's ClusterRole. view only reads."
 )
+@click.option(
+    "--shell",
+    type=click.Choice(["sh", "powershell"]),
+    help="The syntax of the commands. The default is sh, or powershell on Windows if SHELL is not set.",
+)
 @output_option
-def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> None:
+def env(name: str | None, kubeconfig: Path | None, role: str, shell: str | None, output: str) -> None:
     """Print a running cluster's address and a token as shell commands. For example, this watches all pods:
 
     \b
       eval "$(kube env)"
       curl -N --cacert "$KUBE_CA" -H "Authorization: Bearer $KUBE_TOKEN" \\
         "$KUBE_URL/api/v1/pods?watch=true"
+
+    In PowerShell, run: kube env | Invoke-Expression
 
     The token is valid for one day. It belongs to the service account kube-env-ROLE in kube-system, which the
     command creates and binds to the role. Deleting the account revokes its tokens.
@@ -124,7 +132,9 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
     if output == "json":
         click.echo(json.dumps(variables))
     else:
-        click.echo("\n".join(f"export {key}={shlex.quote(value)}" for key, value in variables.items()))
+        for key, value in variables.items():
+            # As text, the line would end in CRLF on Windows, and sh would add the CR to the value.
+            click.echo(os.fsencode(format_export(key, value, shell or detect_shell())))
 
 
 def _run_with_client(

@@ -44,7 +44,7 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        text=True,
+        encoding="utf-8",
         errors="replace",
         **DETACHED_POPEN_OPTIONS,
     )
@@ -55,14 +55,14 @@ def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
         while process.poll() is None and (facts := cluster.read_info()) is None:
             time.sleep(0.05)
         if process.returncode is not None:
-            click.echo(log_path.read_text(errors="replace"), nl=False, err=True)
+            click.echo(log_path.read_text(encoding="utf-8", errors="replace"), nl=False, err=True)
             sys.exit(process.returncode or 1)
     except BaseException:
         process.terminate()
         process.wait()
         raise
     # Show the warnings that were logged during the start, because users would miss them in the log file.
-    lines = log_path.read_text(errors="replace").splitlines()
+    lines = log_path.read_text(encoding="utf-8", errors="replace").splitlines()
     for line in takewhile(lambda each: not each.startswith(("Kubernetes ", "{")), lines):
         click.echo(line, err=True)
     assert facts is not None

@@ -15,7 +15,7 @@ import msgspec
 
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.clock import Clock
-from kube.base.process.child import communicate_or_kill
+from kube.base.process.child import communicate_or_kill, create_subprocess
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import Connection, ExecConfig
 
@@ -82,7 +82,7 @@ class ExecPlugin:
             self._build_exec_info(interactive=interactive)
         ).decode()
         try:
-            process = await asyncio.create_subprocess_exec(
+            process = await create_subprocess(
                 config.command,
                 *(config.args or ()),
                 env=environment,

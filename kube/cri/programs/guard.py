@@ -23,11 +23,9 @@ def main() -> None:
             groups.pop(int(rest), None)
         elif mark == "d":
             folders.append(rest)
-    for group in groups:
-        with suppress(OSError):
-            if sys.platform == "win32":
-                os.kill(group, signal.SIGTERM)
-            else:
+    if sys.platform != "win32":  # Windows kills the programs itself, when it closes their job objects
+        for group in groups:
+            with suppress(OSError):
                 os.killpg(group, signal.SIGKILL)
     for folder in folders:
         shutil.rmtree(folder, ignore_errors=True)

@@ -2,7 +2,6 @@
 
 import os
 import re
-import shlex
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from math import inf
 from typing import Any, Final
@@ -15,6 +14,7 @@ from kube.apimachinery.arguments import coerce_fields
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
 from kube.base.paths import expand_path
+from kube.base.shell import split_command
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
@@ -67,7 +67,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def argv(self) -> list[str]:
-        words = shlex.split(self.command) if isinstance(self.command, str) else self.command
+        words = split_command(self.command) if isinstance(self.command, str) else self.command
         return [str(expand_path(word)) if word.startswith("~/") else word for word in words]
 
     @property

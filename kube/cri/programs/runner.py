@@ -14,6 +14,7 @@ from typing import Final
 from kube.base.clock import Clock, LoopClock, get_underlying_clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import AnyProcess, create_subprocess
 from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import launcher
@@ -201,9 +202,7 @@ class HostProgramRunner:
                 context.write_log("the coroutine's task was cancelled, but not by the kubelet", "stderr")
             raise
 
-    async def _monitor_process(
-        self, process: asyncio.subprocess.Process, program: ContainerProcessOrTask
-    ) -> None:
+    async def _monitor_process(self, process: AnyProcess, program: ContainerProcessOrTask) -> None:
         """Copies a process's output to its log until it exits, then records the exit code."""
         assert process.stdout is not None
         assert process.stderr is not None
@@ -265,9 +264,9 @@ def _find_service_account_dir(container: ContainerConfig) -> str | None:
     return next((each.host_path for each in mounts), None)
 
 
-async def _spawn(words: Sequence[str], variables: Mapping[str, str]) -> asyncio.subprocess.Process:
+async def _spawn(words: Sequence[str], variables: Mapping[str, str]) -> AnyProcess:
     try:
-        return await asyncio.create_subprocess_exec(
+        return await create_subprocess(
             *words,
             env={**os.environ, **variables},
             stdin=asyncio.subprocess.DEVNULL,

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Callable, Collection, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from math import ceil
 from pathlib import Path
 from typing import Any, Final
@@ -59,7 +59,10 @@ class Simulator(Struct, frozen=True, kw_only=True):
     def save(self, name: str, fields: Mapping[str, Any]) -> Path:
         path = self.folder / f"{name}.yaml"
         refuse_to_overwrite_user_file(path, _GENERATED_FILE_HEADER.encode())
-        tree = {"from": os.path.relpath(self.dump.resolve(), self.folder.resolve()), **self.common, **fields}
+        dump = self.dump.resolve()
+        with suppress(ValueError):  # on Windows, no relative path leads to another drive
+            dump = Path(os.path.relpath(dump, self.folder.resolve()))
+        tree = {"from": dump.as_posix(), **self.common, **fields}
         text = yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)
         path.write_bytes(f"{_GENERATED_FILE_HEADER}{text}".encode())
         return path

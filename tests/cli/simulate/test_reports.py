@@ -16,6 +16,7 @@ from kube.cli.simulate.command import simulate
 from tests.apiserver.test_secrecy import CANARY
 from tests.cli.test_commands import kube
 from tests.cli.test_secrets import POD_SPEC, SCRIPT, SECRET, leaks
+from tests.platforms.home import home_variables
 from tests.simulation.questions import dumps
 from tests.simulation.scenario.objects import workload, write
 
@@ -111,7 +112,7 @@ def test_no_output_has_the_value_of_a_secret(way_out: str, tmp_path: Path) -> No
     done = subprocess.run(
         [sys.executable, "-m", "kube", "simulate", *arguments],
         cwd=tmp_path,
-        env={**os.environ, "HOME": str(tmp_path)},
+        env={**os.environ, **home_variables(tmp_path)},
         capture_output=True,
         text=True,
         check=False,

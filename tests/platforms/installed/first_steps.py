@@ -1,0 +1,181 @@
+"""What a new user does first: the README's examples and the templates.
+
+``tests/docs/test_wheel.py`` and the scripts in ``.ci`` run this file in environments that have only the package, pytest
+and what the templates ask for. So it imports nothing from the other tests.
+"""
+
+import asyncio
+import json
+import os
+import re
+import ssl
+import subprocess
+import sys
+import sysconfig
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from kube import Client, Cluster, ImageRule
+
+REPOSITORY = Path(__file__).parents[3]
+README = (REPOSITORY / "README.md").read_text(encoding="utf-8")
+KUBE = Path(sysconfig.get_path("scripts"), "kube")
+LOOPS = [asyncio.SelectorEventLoop, *([asyncio.ProactorEventLoop] if sys.platform == "win32" else [])]
+TIMEOUT = 240
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    home = tmp_path / "Zoë Doe"
+    home.mkdir()
+    monkeypatch.chdir(home)
+    for name in ("HOME", "USERPROFILE"):
+        monkeypatch.setenv(name, str(home))
+    for name in ("KUBECONFIG", "SHELL"):
+        monkeypatch.delenv(name, raising=False)
+    return home
+
+
+@pytest.fixture(params=LOOPS)
+def runner(request):
+    with asyncio.Runner(loop_factory=request.param) as runner:
+        yield runner
+
+
+def run(*command):
+    done = subprocess.run(
+        command, capture_output=True, encoding="utf-8", errors="replace", check=False, timeout=TIMEOUT
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def run_suggested_command(template):
+    """Writes a template, and runs the command that ``kube init`` suggests."""
+    program, *arguments = re.split("; |&& ", run(KUBE, "init", template, "."))[-1].split()
+    if program == "pytest":  # uv writes no pytest.exe when it runs on Linux
+        return run(sys.executable, "-m", program, *arguments)
+    return run(KUBE.with_name(program), *arguments)
+
+
+def test_the_readme_embeds_a_cluster_and_tests_a_rollout():
+    program, test = re.findall(r"^```python\n(.*?)^```", README, re.MULTILINE | re.DOTALL)
+    assert len(run(sys.executable, "-c", program).split()) == 3
+    Path("test_web.py").write_text(test, encoding="utf-8")
+    assert " passed" in run(sys.executable, "-m", "pytest")
+
+
+def test_the_readme_runs_a_benchmark(home):
+    [arguments] = re.findall(r"^\$ kube (bench .*)", README, re.MULTILINE)
+    assert "pod ready" in run(KUBE, *arguments.split())
+    assert list(home.rglob("*.html"))
+
+
+def test_the_readme_watches_a_cluster_and_deploys_the_guestbook(home):
+    async def deploy(kubeconfig):
+        async with Client.from_kubeconfig(kubeconfig) as client:
+            await client.apply(REPOSITORY / "examples/guestbook")
+            await client.wait_for("deployment/frontend", timeout=TIMEOUT)
+
+    run(KUBE, "up", "--detach", "--port", "0", "--data-dir", home / "data")
+    try:
+        assert run(KUBE, "env").startswith("$env:KUBE_URL = " if os.name == "nt" else "export KUBE_URL=")
+        variables = json.loads(run(KUBE, "env", "--output", "json"))
+        request = urllib.request.Request(
+            f"{variables['KUBE_URL']}/api/v1/nodes?watch=1",
+            headers={"Authorization": f"Bearer {variables['KUBE_TOKEN']}"},
+        )
+        with urllib.request.urlopen(
+            request, context=ssl.create_default_context(cafile=variables["KUBE_CA"])
+        ) as events:
+            assert json.loads(events.readline())["type"] == "ADDED"
+        asyncio.run(deploy(variables["KUBECONFIG"]))
+        assert "3 of 3 pods are ready" in run(KUBE, "why", "frontend")
+    finally:
+        assert "Stopped" in run(KUBE, "down")
+
+
+@pytest.mark.parametrize(
+    ("template", "expected"),
+    [
+        ("operator", " passed"),
+        ("services", " passed"),
+        ("jobs", " passed"),
+        ("what-if", "autoscaled"),
+        ("benchmark", "churn"),
+    ],
+)
+def test_a_template_runs(template, expected):
+    assert expected in run_suggested_command(template)
+
+
+def test_the_web_template_streams_its_pods():
+    run(KUBE, "init", "web", ".")
+    command = [sys.executable, "-m", "uvicorn", "app:app", "--port", "0"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            url = next(found[0] for line in server.stderr if (found := re.search(r"http://\S+", line)))
+            with urllib.request.urlopen(f"{url}/pods", timeout=TIMEOUT) as events:
+                assert any(b"Running" in line for line in events)
+        finally:
+            server.kill()
+
+
+def test_simulate_answers_a_question_about_a_dump():
+    """Under Wine, the dump is on another drive than the current directory."""
+    dump = REPOSITORY / "examples/what-if/cluster.json"
+    assert "api" in run(KUBE, "simulate", "--from", dump, "--fit", "deployment/api")
+
+
+COUNTER = """
+{apiVersion: v1, kind: Service, metadata: {name: counter}, spec: {selector: {app: counter}, ports: [{port: 80}]}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: counter, labels: {app: counter}}, spec: {
+  volumes: [{name: data, persistentVolumeClaim: {claimName: data}}],
+  containers: [{name: main, image: counter, args: ["--port=80", /data/visits], ports: [{containerPort: 80}],
+    volumeMounts: [{name: data, mountPath: /data}], readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1}}]}}
+---
+{apiVersion: batch/v1, kind: CronJob, metadata: {name: zoned}, spec: {schedule: "@yearly", timeZone: Europe/Berlin,
+ jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: nothing}]}}}}}}
+"""
+COUNT_VISITS = """
+import contextlib, socket, sys
+print("counting", flush=True)
+server = socket.create_server(("127.0.0.1", int(sys.argv[1].removeprefix("--port="))))
+while True:
+    with contextlib.suppress(ConnectionError), server.accept()[0] as peer, open(sys.argv[2], "ab", 0) as visits:
+        visits.write(peer.recv(1))
+        peer.sendall(b"%d" % visits.tell())
+"""
+
+
+def test_a_command_behind_a_service_keeps_its_claim_across_a_restart(runner, home):
+    script = home / "count.py"
+    script.write_text(COUNT_VISITS)
+    rule = ImageRule(image="counter", command=f'"{sys.executable}" .{os.sep}{script.name}')
+
+    async def visit():
+        async with Cluster(data_dir=home / "data", manifests=COUNTER, programs=[rule]) as cluster:
+            await cluster.client.wait_for("pod/counter", timeout=TIMEOUT)
+            reader, writer = await asyncio.open_connection(*await cluster.address("counter", 80))
+            writer.write(b"x")
+            count = await reader.read()
+            writer.close()
+            assert "counting" in await cluster.client.logs("counter")
+            return count
+
+    assert [runner.run(visit()), runner.run(visit())] == [b"1", b"2"]
+
+
+@pytest.mark.skipif(sys.platform != "win32", reason="only Windows has a second event loop")
+def test_the_services_template_updates_without_loss_on_the_selector_loop():
+    run(KUBE, "init", "services", ".")
+    Path("conftest.py").write_text(
+        "import asyncio\nasyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())"
+    )
+    assert " passed" in run(sys.executable, "-m", "pytest", "-k", "rolling_update")

@@ -1,0 +1,21 @@
+"""The part of ``.ci/like-macos`` that runs at the start of each Python process."""
+
+import fcntl
+import os
+import sys
+from types import ModuleType
+
+OWN_PACKAGES = {"benchmarks", "examples", "kube", "tests"}
+
+
+class System(ModuleType):
+    @property
+    def platform(self):
+        """Libraries get the true answer, or they would load the frameworks of macOS."""
+        caller = sys._getframe(1).f_globals.get("__name__", "")
+        return "darwin" if caller.partition(".")[0] in OWN_PACKAGES else "linux"
+
+
+sys.__class__ = System
+del os.pidfd_open, os.posix_fallocate, os.sched_getaffinity, os.sched_setaffinity
+fcntl.F_FULLFSYNC = 51  # Linux rejects it, as some file systems of macOS do

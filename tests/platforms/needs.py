@@ -1,0 +1,32 @@
+"""Markers that skip a test where the system lacks a facility."""
+
+import socket
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+
+def _can_create_symlinks() -> bool:
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            Path(directory, "link").symlink_to("target")
+        except OSError:
+            return False
+    return True
+
+
+def _not_on_windows(facility: str) -> pytest.MarkDecorator:
+    return pytest.mark.skipif(sys.platform == "win32", reason=f"Windows has no {facility}")
+
+
+proc = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /proc")
+namespaces = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has namespaces")
+symlinks = pytest.mark.skipif(not _can_create_symlinks(), reason="this user may not create symlinks")
+unix_sockets = pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="this Python has no Unix sockets")
+byte_strings = _not_on_windows("arguments and file names that are not Unicode")
+file_modes = _not_on_windows("POSIX file modes and owners")
+shell = _not_on_windows("POSIX shell and utilities")
+signals = _not_on_windows("POSIX signals")
+special_files = _not_on_windows("FIFOs and no /dev")
