@@ -67,7 +67,7 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--save-dump",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Save the cluster of --kubeconfig, or else kubectl's current one, in this file for --from. The dump has every kind that a simulation needs, and no Secret.",
+    help="Save the cluster of --kubeconfig, or else kubectl's current one, in this file for --from. The dump has every kind that a simulation needs. It has no Secret, and masks variables, commands and other inline values.",
 )
 @click.option("--context", help="The kubeconfig's context to use.")
 @click.option(
@@ -110,8 +110,8 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     early and reports the results so far. The exit status is 1 if an expectation fails or the answer is no,
     and 3 if something could not be checked.
 
-    You can ask three questions about your own cluster without a scenario, for example: kube simulate --from
-    cluster.yaml --survive
+    You can ask three questions about capacity and placement in your own cluster without a scenario, for
+    example: kube simulate --from cluster.yaml --survive
 
     A scenario can also start from such a dump, using its "from" field, or it can define the nodes and
     workloads itself:

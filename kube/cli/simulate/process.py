@@ -42,7 +42,7 @@ from kube.simulation.scenario.reporting.summary import (
     mean,
     select_eventful_workloads,
 )
-from kube.simulation.scenario.reporting.unchecked import describe_unchecked
+from kube.simulation.scenario.reporting.unchecked import describe_assumptions, describe_unchecked
 from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_time
@@ -252,6 +252,7 @@ def format_summary(result: Result) -> str:
         requested and format_table(("requested", "on average", "at most"), requested),
         *describe_non_availability_problems(result),
         format_cost_summary(result),
+        "\n".join(describe_assumptions(result.outcome, result.assumptions)),
         format_model_limitations(result.notes),
     )
     return "\n\n".join(str(part) for part in parts if part) + "\n"

@@ -36,7 +36,7 @@ from kube.simulation.scenario.inputs import values
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.ledger import EXIT_STATUS
 from kube.simulation.scenario.names import format_name_list
-from kube.simulation.scenario.reporting.unchecked import describe_unchecked
+from kube.simulation.scenario.reporting.unchecked import describe_assumptions, describe_unchecked
 from kube.snapshots.snapshot import Snapshot
 
 _START_OF_DUMP: Final = b'{"apiVersion":"v1","kind":"List"'
@@ -90,7 +90,8 @@ class SimulationQuestionRunner:
         file = question.dump or folder / "cluster.json"
         if question.dump is None:
             refuse_to_overwrite_user_file(file, _START_OF_DUMP)
-            write_owner_only_file(file, run(_dump_cluster(question.cluster, question.context))[0])
+            data, _ = run(_dump_cluster(question.cluster, question.context, mask=question.folder is not None))
+            write_owner_only_file(file, data)
         origin = SourceCluster.from_snapshot(Snapshot.load(file))
         nodes = origin.objects_of_kind(Node)
         if not nodes or (unknown := [each.metadata.name for each in nodes if not each.status.allocatable]):
@@ -130,7 +131,7 @@ def save_dump(file: Path, kubeconfig: Path | None, context: str | None) -> None:
             file.is_file() and _START_OF_DUMP.startswith(file.read_bytes()[: len(_START_OF_DUMP)])
         ):
             raise CommandError(f"{file} exists and was not written by --save-dump: name another file")
-        data, denied = run(_dump_cluster(kubeconfig, context))
+        data, denied = run(_dump_cluster(kubeconfig, context, mask=True))
         write_owner_only_file(file, data)
     except OSError as error:
         raise CommandError(f"cannot write {file}: {error.strerror}") from None
@@ -139,13 +140,15 @@ def save_dump(file: Path, kubeconfig: Path | None, context: str | None) -> None:
     click.echo(f"Saved the cluster in {file}")
 
 
-async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, list[str]]:
+async def _dump_cluster(path: Path | None, context: str | None, *, mask: bool) -> tuple[bytes, list[str]]:
     try:
         transport = HTTPTransport(files.load(path).checked_connection(context))
     except KubeconfigError as error:
         raise error_with_path(path, error) from None
     try:
-        return await live.dump_cluster(TypedClient(transport, resources=build_builtin_resource_table()))
+        return await live.dump_cluster(
+            TypedClient(transport, resources=build_builtin_resource_table()), mask=mask
+        )
     except KubeconfigError as error:  # raised by an exec credential plugin
         raise CommandError(str(error)) from None
     except ApiError as error:
@@ -164,6 +167,7 @@ def _format_answer(answer: SimulationAnswer) -> str:
         "\n".join(findings[:_MAX_REASONS_SHOWN]),
         f"-o json has {hidden:,} more lines." if hidden else "",
         "\n".join(unchecked),
+        "\n".join(describe_assumptions(answer.outcome, answer.assumptions)),
         format_model_limitations(answer.notes),
     )
     return "\n\n".join(filter(None, parts))

@@ -19,6 +19,7 @@ from kube.cri.simulated import annotation_values
 from kube.cri.simulated.transcript import parse_shell_options, parse_shell_script
 
 MAX_SCRIPT: Final = 4096
+_QUOTED_OR_COMMENT: Final = re.compile(r"""('[^']*'|"(?:\\.|[^"\\])*"|\\.#?)|(?<![^\s;&|])#.*""")
 _STATEMENT_SEPARATORS: Final = (";", "&&")
 _INFINITE_LOOP_PATTERN: Final = re.compile(
     r"\b(?:while\s+(?:true|:)|until\s+false)\s*;?\s*do\b(.*?)\bdone\b", re.DOTALL
@@ -126,7 +127,8 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
         raise _UnsupportedCommandError
     sign = ";"
     for line in script.replace("\\\n", "").splitlines():
-        lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+        lexer = shlex.shlex(_QUOTED_OR_COMMENT.sub(r"\1", line), posix=True, punctuation_chars=True)
+        lexer.commenters = ""  # shlex would also start a comment inside a word
         lexer.whitespace_split = True
         words = list[str]()
         for token in lexer:

@@ -168,9 +168,8 @@ class PodWorker:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
             if self.pod.status.phase == "Pending" and isinstance(node.recorder, SourceEventRecorder):
-                await (
-                    node.recorder.give_head_start()
-                )  # clients expect the Event "Started" before the pod is Ready
+                # Clients expect the Event "Started" before the pod is Ready.
+                await node.recorder.give_head_start()
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING

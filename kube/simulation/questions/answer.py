@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from kube.simulation.scenario.ledger import NOT_ASKED, LedgerEntry, Outcome, compute_verdict
 from kube.simulation.scenario.reporting.unchecked import describe_unchecked
+from kube.simulation.scenario.result import Result
 
 
 class SimulationAnswer(Struct, frozen=True, kw_only=True):
@@ -18,6 +19,7 @@ class SimulationAnswer(Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...]
     """Notes on what the simulation does not model."""
     ledger: tuple[LedgerEntry, ...]
+    assumptions: tuple[str, ...]
 
 
 def build_answer(
@@ -25,7 +27,7 @@ def build_answer(
     summary: str,
     table: tuple[tuple[str, ...], Iterable[tuple[str, ...]]],
     findings: Iterable[str],
-    notes: Iterable[str],
+    result: Result,
 ) -> SimulationAnswer:
     """Derives the outcome from the ledger, and qualifies the summary if the ledger does not fully support it.
     ``table`` is (headings, rows).
@@ -44,6 +46,7 @@ def build_answer(
         headings=table[0],
         rows=tuple(table[1]),
         reasons=(*findings, *describe_unchecked(ledger)),
-        notes=tuple(notes),
+        notes=result.notes,
+        assumptions=result.assumptions,
         ledger=ledger,
     )

@@ -91,9 +91,7 @@ def find_fewest_nodes(simulator: Simulator) -> SimulationAnswer:
         (kind, format_number(count), format_number(count - spared[kind]))
         for kind, count in Counter(kind_of.values()).items()
     )
-    return build_answer(
-        entries, summary, (("kind of node", "now", "needed"), rows), findings, trial.result.notes
-    )
+    return build_answer(entries, summary, (("kind of node", "now", "needed"), rows), findings, trial.result)
 
 
 def _find_unschedulable_pods(simulator: Simulator, trial: Trial) -> list[str]:

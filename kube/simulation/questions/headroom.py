@@ -96,6 +96,10 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
     for name, each in found.items():
         wanted = search.wanted[name]
         ledger.leave_unchecked(name, *each.omissions)
+        if each.total > wanted and trial.coverage.admission is not None:
+            ledger.leave_unchecked(
+                name, *trial.coverage.admission.check_untried_replicas(search.workloads[name])
+            )
         if each.total < wanted:
             short.append(name)
         if each.limit and each.total >= wanted:
@@ -114,7 +118,7 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
         _format_summary(search, target, found, short),
         (("workload", "replicas", "more fit", "runs out first"), rows),
         (f"{name}: {text}" if len(found) > 1 else text for name, text in reasons),
-        (*search.notes, *trial.result.notes),
+        replace(trial.result, notes=(*search.notes, *trial.result.notes)),
     )
 
 
@@ -183,9 +187,9 @@ class _Search:
                 )
             ]
             self.before = workloads[0].spec.replicas
-        self._workloads = {object_reference(obj): obj for obj in workloads}
+        self.workloads = {object_reference(obj): obj for obj in workloads}
         self.wanted = {
-            name: max(self.before + 1, count_replicas(obj)) for name, obj in self._workloads.items()
+            name: max(self.before + 1, count_replicas(obj)) for name, obj in self.workloads.items()
         }
         if self._is_new:
             least = simulator.origin.min_replicas | find_min_replicas(self.prerequisites)
@@ -217,7 +221,7 @@ class _Search:
 
         async def measure(cluster: ScenarioCluster, trial: Trial) -> None:
             for name, count in stages[-1].items():
-                workload = self._workloads[name]
+                workload = self.workloads[name]
                 if isinstance(workload, DaemonSet):
                     self.wanted[name] = next(
                         (each.desired for each in trial.result.availability if each.name == name), 1
@@ -238,20 +242,20 @@ class _Search:
             at = _PREREQUISITE_SECONDS
         for counts in filter(None, stages):
             # A DaemonSet goes first, because its pods have no choice of nodes.
-            for name in sorted(counts, key=lambda name: not isinstance(self._workloads[name], DaemonSet)):
+            for name in sorted(counts, key=lambda name: not isinstance(self.workloads[name], DaemonSet)):
                 if self._is_new:
                     steps += (
                         {"at": at, "apply": [each]}
-                        for each in to_manifests(scale_workload(self._workloads[name], counts[name]))
+                        for each in to_manifests(scale_workload(self.workloads[name], counts[name]))
                     )
                 else:
                     steps.append({"at": at, "scale": name, "replicas": counts[name]})
-                at += isinstance(self._workloads[name], DaemonSet)
+                at += isinstance(self.workloads[name], DaemonSet)
             at += _SCHEDULING_SECONDS + max(
-                (count - self.before) * _estimate_seconds_per_replica(self._workloads[name])
+                (count - self.before) * _estimate_seconds_per_replica(self.workloads[name])
                 for name, count in counts.items()
             )
-        rules = [_build_pod_rule(each) for each in self._workloads.values()]
+        rules = [_build_pod_rule(each) for each in self.workloads.values()]
         return {"duration": at, "scheduler": self._config, "pods": rules, "steps": steps}
 
 

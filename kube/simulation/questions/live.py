@@ -4,11 +4,16 @@ uses placeholders.
 
 from typing import Any, Final
 
+from msgspec import Raw
+
+from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.resources import Resource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_not_found
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.client.typed import TypedClient
+from kube.simulation.scenario.inputs.masking import Masker
 from kube.simulation.scenario.inputs.origin import register_crd_resources
 from kube.snapshots.marks import LISTED_KINDS
 
@@ -37,7 +42,7 @@ _OPTIONAL_RESOURCES: Final = (
 _PAGE_SIZE: Final = 500
 
 
-async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
+async def dump_cluster(client: TypedClient, *, mask: bool = True) -> tuple[bytes, list[str]]:
     """Returns the cluster's objects as a JSON List, and the resources that the user is forbidden to list.
     Raises ApiError.
 
@@ -72,6 +77,18 @@ async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
     for resource in register_crd_resources(client.resources, objects):
         if (resource.api_version, resource.kind) in owners:
             await dump_resource(resource)
+    if mask:
+        masker = Masker()
+        objects = [
+            Raw(
+                serializer.encode(
+                    masker.mask_object(
+                        parse_json(serializer.encode(each)), is_custom=isinstance(each, CustomObject)
+                    )
+                )
+            )
+            for each in objects
+        ]
     return serializer.encode(
         {"apiVersion": "v1", "kind": "List", LISTED_KINDS: listed, "items": objects}
     ), denied

@@ -111,9 +111,7 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
     )
     tried = f"the loss of {pluralize(len(zones.keys() - {''}), 'zone')} and the drain of {pluralize(len(drains.result.steps) - 1, 'node')}, one at a time"
     table = ("workload", "fails at", "fewest ready", "replaced"), map(_format_table_row, harms)
-    return build_answer(
-        entries, _format_summary(entries, len(judged), tried), table, findings, drains.result.notes
-    )
+    return build_answer(entries, _format_summary(entries, len(judged), tried), table, findings, drains.result)
 
 
 def _iter_zone_loss_impacts(zone: str, result: Result, needed: ReadyThreshold) -> Iterator[_Impact]:

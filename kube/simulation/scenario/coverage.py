@@ -32,6 +32,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.controllers.volume.attachment import inline_volumes_by_name
 from kube.controllers.volume.local_path_provisioner import SHARED
 from kube.simulation.scenario.admission import SkippedAdmission
+from kube.simulation.scenario.assumptions import ASSUMED_KINDS, Contradictions
 from kube.simulation.scenario.comparison import (
     compare_nodes,
     compare_pod_specs,
@@ -58,8 +59,6 @@ T = TypeVar("T")
 
 _ADVICE: Final = "kube simulate --save-dump makes a complete dump"
 _PLATFORM_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch")
-_HARMLESS_STAND_INS: Final = frozenset(("ConfigMap", "Secret", "ServiceAccount"))
-"""Only the existence of these objects decides whether a pod starts."""
 _RUNNING_CONTROLLERS: Final = frozenset(("Job", *(kind.__name__ for kind in CONTROLLERS)))
 
 
@@ -92,6 +91,7 @@ class Coverage:
         """
         self.node_omissions: list[tuple[str, Omission]] = []
         self.admission = SkippedAdmission(origin, objects, skipped_hooks) if origin else None
+        self._contradictions = Contradictions(origin) if origin else None
         self._origin = origin
         self._schedulers = schedulers
         self._name_workload = name_workload
@@ -186,6 +186,8 @@ class Coverage:
                 yield Omission("unlike-replacement", f"a webhook may add {', '.join(injected)}")
         if self.admission is not None:
             yield from self.admission.check_pod(pod, self._last_admitted.get(self._name_workload(pod), ""))
+        if self._contradictions is not None:
+            yield from self._contradictions.check_pod(pod)
         if self._schedulers is not None and spec.scheduler_name not in ("", *self._schedulers):
             yield Omission("scheduler", spec.scheduler_name)
         if spec.readiness_gates or spec.scheduling_gates:
@@ -200,7 +202,7 @@ class Coverage:
         consulted = [
             self._objects.get(object_reference(each))
             for each in build_pod_dependency_stubs(pod.metadata.namespace, pod.spec)
-            if each.kind not in _HARMLESS_STAND_INS
+            if each.kind not in ASSUMED_KINDS
         ]
         if any(
             term.namespace_selector not in (None, LabelSelector())

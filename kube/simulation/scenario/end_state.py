@@ -20,16 +20,18 @@ from kube.simulation.scenario.names import object_reference
 
 
 def needs_node_later(obj: Any) -> bool:
-    """Returns whether the object can depend on a node although no pod shows it."""
+    """Returns whether the object can depend on a node although no pod would have to move."""
     if isinstance(obj, PersistentVolume):
         return obj.spec.claim_ref is not None and obj.spec.node_affinity is not None
     if isinstance(obj, Job):
         return bool(obj.spec.suspend)
-    return isinstance(obj, CronJob) or (isinstance(obj, Deployment | StatefulSet) and obj.spec.replicas == 0)
+    return isinstance(obj, CronJob | DaemonSet) or (
+        isinstance(obj, Deployment | StatefulSet) and obj.spec.replicas == 0
+    )
 
 
 def find_stranded(objects: Iterable[Any], removed: Sequence[Node], left: Sequence[Node]) -> Iterator[str]:
-    """Yields the volumes and idle workloads that could use one of the ``removed`` nodes, but none that is left."""
+    """Yields the volumes, DaemonSets and idle workloads that could use one of the ``removed`` nodes, but none that is left."""
     for obj in filter(needs_node_later, objects):
         if any(_can_use(obj, node) for node in removed) and not any(_can_use(obj, node) for node in left):
             yield object_reference(obj)

@@ -403,6 +403,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """An entry for each pod and node of the input, each workload that the scenario adds, and each expectation."""
     outcome: Outcome = "unchecked"
     """The verdict of the ledger. Without expectations, every problem in the headline counts as a failure."""
+    assumptions: tuple[str, ...] = ()
+    """What the verdict assumes about the cluster that was copied."""
 
 
 def round_values(values: Iterable[float]) -> tuple[float, ...]:

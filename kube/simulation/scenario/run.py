@@ -29,7 +29,8 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
-from kube.simulation.scenario.admission import lacks_parameters
+from kube.simulation.scenario.admission import lacks_parameters, reads_masked_values
+from kube.simulation.scenario.assumptions import list_assumptions
 from kube.simulation.scenario.coverage import (
     Coverage,
     find_dump_omissions,
@@ -213,6 +214,9 @@ class ScenarioRun:
         self._leave_out(
             partial(lacks_parameters, self.loaded.origin), "Left out, because the dump lacks their parameters"
         )
+        self._leave_out(
+            partial(reads_masked_values, self.loaded.origin), "Left out, because they may read masked values"
+        )
         try:
             async with (
                 self._create_cluster(is_virtual=is_virtual) as cluster,
@@ -315,6 +319,9 @@ class ScenarioRun:
                 *describe_unsimulated_features(objects, schedulers, has_drivers=loaded.origin is not None),
             ),
         )
+        if loaded.origin is not None and coverage.admission is not None:
+            assumptions = list_assumptions(loaded.origin, coverage.admission, pods.list())
+            result = replace(result, assumptions=tuple(assumptions))
         check_steps(result.steps)
         trial = await self._build_trial(
             cluster,
@@ -398,6 +405,9 @@ class ScenarioRun:
         if coverage.admission is not None:
             omissions += coverage.admission.check_manifests(loaded.created_objects())
             omissions += coverage.admission.check_evictions(evicted)
+            omissions += coverage.admission.check_scaling(
+                loaded.targets[index] for index, step in enumerate(loaded.scenario.steps) if step.scale
+            )
         unfinished, unstarted = self._find_unfinished(workloads, pods, cluster.system.clock.now())
         return Trial(
             result=result,

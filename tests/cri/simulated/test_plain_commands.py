@@ -28,6 +28,7 @@ def sh(script):
         (sh("echo a && false"), CommandEffects(0, 1, ((0, "a"),))),
         (sh("exit 1; sleep 9; echo b"), CommandEffects(0, 1, ())),
         (sh('echo "[${NAME}]" && :'), CommandEffects(0, 0, ((0, "[web]"),))),
+        (sh("echo a#1 'b #2'; exit 3 # it's done"), CommandEffects(0, 3, ((0, "a#1 b #2"),))),
         (sh("sleep 1s;"), CommandEffects(1, 0, ())),
         (sh("trap exit TERM; while true; do sleep 1; done"), CommandEffects(inf, 0, ())),
         (sh("nginx\nuntil false\ndo\n  date\ndone"), CommandEffects(inf, 0, ())),

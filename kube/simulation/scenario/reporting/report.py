@@ -20,7 +20,7 @@ from kube.simulation.scenario.reporting.summary import (
     format_workload_table_row,
     select_eventful_workloads,
 )
-from kube.simulation.scenario.reporting.unchecked import describe_unchecked
+from kube.simulation.scenario.reporting.unchecked import describe_assumptions, describe_unchecked
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_number,
@@ -168,7 +168,8 @@ def _render_verdict(result: Result) -> str:
     return (
         f'<figure class="verdict {result.outcome}">'
         f"<h3>{escape(verdict.format_headline(result))}</h3>{''.join(checks)}"
-        f"{_render_paragraphs([*verdict.describe_steps(result), *describe_unchecked(result.ledger)])}<div>{notes}</div></figure>"
+        f"{_render_paragraphs([*verdict.describe_steps(result), *describe_unchecked(result.ledger)])}"
+        f"{_render_paragraphs(describe_assumptions(result.outcome, result.assumptions))}<div>{notes}</div></figure>"
     )
 
 

@@ -1,10 +1,17 @@
 """Describes the entries of a ledger that were not checked. Does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kube.simulation.scenario.ledger import ACCEPTABLE_REASONS, CLUSTER, NOT_ASKED, NOT_TRIED, LedgerEntry
+from kube.simulation.scenario.ledger import (
+    ACCEPTABLE_REASONS,
+    CLUSTER,
+    NOT_ASKED,
+    NOT_TRIED,
+    LedgerEntry,
+    Outcome,
+)
 from kube.simulation.scenario.names import format_name_list
 
 _EXPLANATIONS: Final = {**ACCEPTABLE_REASONS, NOT_TRIED: "the run gave no evidence about them"}
@@ -34,3 +41,13 @@ def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:
     if remaining and NOT_TRIED not in remaining:
         lines.append(f"To get a verdict on the rest, add --accept {','.join(remaining)}")
     return lines
+
+
+def describe_assumptions(outcome: Outcome, assumptions: Sequence[str]) -> list[str]:
+    """Returns a heading and its items. A no holds without them."""
+    if outcome == "fails" or not assumptions:
+        return []
+    return [
+        "This answer is about capacity and placement. It assumes that:",
+        *(f"- {each}" for each in assumptions),
+    ]
