@@ -46,7 +46,7 @@ from kube.apiserver.registry.given_lists import (
 )
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.reset_fields import keep_all_fields, list_reset_fields, reset_fields_filter
-from kube.base.cache import memoize
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.base.on_demand import cached_property
 
 
@@ -128,6 +128,7 @@ class ManagedFieldsTracker:
             )
         self._is_custom = resource.is_custom
         self._fits_schema = memoize(256)(self._check_against_schema)
+        self._try_record_replica = memoize_recent_calls(self._try_record_diff)
 
     def record_write(self, old: ApiObject | None, new: ApiObject, manager: str, now: float) -> ApiObject:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
@@ -157,7 +158,9 @@ class ManagedFieldsTracker:
         before = self._objects.zero if old is None else old
         time = time_from_unix_seconds(now)
         is_usual = not given and (held or old is None) and (self._subresource or not wanted or wanted == held)
-        entries = self._try_record_diff(held, before, new, manager, time) if is_usual else None
+        is_replica = old is None and type(new) is Pod and not new.metadata.name
+        try_record = self._try_record_replica if is_replica else self._try_record_diff
+        entries = try_record(held, before, new, manager, time) if is_usual else None
         if entries is None:
             state = self._initial_managed_fields_state(held, wanted)
             if old is not None and not state.owners:
