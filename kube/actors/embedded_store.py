@@ -31,6 +31,7 @@ else:
     directories = LazyModule("kube.store.wal.directory")
 
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
+_HOST_AND_PORT: Final = re.compile(r"[\w.-]{2,}:\d{4,5}(,|$)")
 _COMPACTION_PERIOD_SECONDS: Final = 1.0
 _MAX_CLEANUP_SECONDS: Final = 10.0
 
@@ -96,6 +97,10 @@ async def open_store(
                 )
             # A type checker can't tell a URL from a path.
             yield cast("EmbeddedStore", await connect_to_etcd(data_dir, SystemClock(), parts))
+        elif isinstance(data_dir, str) and _HOST_AND_PORT.match(data_dir) and not os.path.isdir(data_dir):  # noqa: ASYNC240, PTH112  # one call at the start
+            raise ValueError(
+                f"write etcd://{data_dir} to connect to a store, or ./{data_dir} for a new directory"
+            )
         else:
             yield await _start_embedded_store(data_dir, replicas, etcd_listen, keep_revisions, parts)
     finally:

@@ -18,7 +18,7 @@ def program(target: str, args: tuple[str, ...]) -> None:
     """Run a pod's coroutine function as a container's command.
 
     The function gets a PodProgram with the container's real addresses, ports and paths, and with ARGS. SIGTERM
-    cancels it. MODULE may also be a Python file.
+    cancels it, and the exit status is then 143. MODULE may also be a Python file.
     """
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))

@@ -95,7 +95,7 @@ class WatchFlow:
 
 
 class Request(Struct, frozen=True, kw_only=True, gc=False):
-    """An API request. ``body`` is an object of the resource or subresource, or a :class:`Patch`."""
+    """An API request. ``body`` is an object of the resource or subresource, or a ``Patch``."""
 
     verb: Verb | Literal["watch"]
     resource: Resource
@@ -166,7 +166,7 @@ class Transport(Protocol):
     """Sends requests to an API server under one identity."""
 
     async def call(self, request: Request) -> Any:
-        """Returns the object, a ``Status``, or an :class:`ObjectList` for list and deletecollection.
+        """Returns the object, a ``Status``, or an ``ObjectList`` for list and deletecollection.
 
         Raises ApiError with the server's Status.
         """

@@ -93,7 +93,7 @@ class Cluster:
     If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
     continues.
 
-    Takes the fields of :class:`ClusterConfig` as arguments. Raises ``ListenError`` if
+    Takes the fields of ``ClusterConfig`` as arguments. Raises ``ListenError`` if
     it can't listen on the address, ``DataDirectoryError`` if it can't use the data
     directory, and ``kube.ConfigurationError`` for mistakes in a configuration.
     """

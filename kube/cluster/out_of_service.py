@@ -1,17 +1,32 @@
 """Moves the pods off a dead node immediately, as an administrator would (upstream's non-graceful node shutdown)."""
 
+import asyncio
+from collections.abc import Iterable
 from contextlib import suppress
+from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.helpers.pods import is_pod_ready
 from kube.api.helpers.taints import OUT_OF_SERVICE
+from kube.api.readiness import ROLLOUT_KINDS
 from kube.api.types.core_v1 import Node, Pod, Taint
 from kube.apimachinery.errors import ConflictError, NotFoundError
+from kube.apimachinery.meta.accessor import controller_of
 from kube.client.typed import TypedClient
+
+_POLL_SECONDS: Final = 0.01
+_STATUS_TIMEOUT_SECONDS: Final = 1.0
+"""A workload's status need not change: its controller may be disabled, or the replacement may be ready at once."""
 
 
 async def take_out_of_service(client: TypedClient, name: str) -> None:
-    """Taint the node, and delete its pods without a grace period."""
+    """Taint the node, and delete its pods without a grace period. Then wait until their workloads report the loss,
+    so that the caller's wait for their recovery does not succeed on the earlier status.
+    """
+    pods = await client.list(Pod, field_selector=f"spec.nodeName={name}")
+    workloads = await _get_workloads(client, filter(is_pod_ready, pods))
+    workloads += await _get_workloads(client, workloads)
     await _set_out_of_service_taint(
         client, name, Taint(key=OUT_OF_SERVICE, value="nodeshutdown", effect="NoExecute")
     )
@@ -19,6 +34,27 @@ async def take_out_of_service(client: TypedClient, name: str) -> None:
         with suppress(NotFoundError):
             meta = pod.metadata
             await client.delete(Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_STATUS_TIMEOUT_SECONDS):
+            for each in workloads:
+                await _wait_for_new_status(client, each)
+
+
+async def _get_workloads(client: TypedClient, owned: Iterable[Any]) -> list[Any]:
+    found: dict[str, Any] = {}
+    for each in owned:
+        owner = controller_of(each.metadata)
+        if owner is not None and owner.kind in ROLLOUT_KINDS and owner.uid not in found:
+            with suppress(NotFoundError):
+                found[owner.uid] = await client.get(owner.kind, owner.name, namespace=each.metadata.namespace)
+    return list(found.values())
+
+
+async def _wait_for_new_status(client: TypedClient, workload: Any) -> None:
+    meta = workload.metadata
+    with suppress(NotFoundError):
+        while await client.get(type(workload), meta.name, namespace=meta.namespace) == workload:  # noqa: ASYNC110  # it takes milliseconds
+            await asyncio.sleep(_POLL_SECONDS)
 
 
 async def return_to_service(client: TypedClient, name: str) -> None:

@@ -1,7 +1,7 @@
 """Connects the programs of pods to their cluster: to its Services, its volumes and its API server."""
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
@@ -68,11 +68,25 @@ class ClusterPrograms:
         check_address(name, port)
         return await self.runner.network.resolve_address(None, name, port)
 
-    def recover(self, nodes_dir: Path, pods: Iterable[Pod]) -> None:
+    def recover(self, nodes_dir: Path, pods: Sequence[Pod]) -> None:
         """Takes over the files of an earlier process."""
         self.runner.directories.recover({pod.metadata.uid for pod in pods})
         if (nodes_dir / VOLUMES_DIR_NAME).is_dir():
             self.open_volumes()
+        elif any(map(self._has_used_a_claim, pods)):
+            get_logger(USER).warning(
+                "the files of PersistentVolumes are missing, so pods get empty volumes: restore this directory",
+                directory=str(nodes_dir / VOLUMES_DIR_NAME),
+            )
+
+    def _has_used_a_claim(self, pod: Pod) -> bool:
+        claims = {each.name for each in pod.spec.volumes if each.persistent_volume_claim}
+        started = {each.name for each in pod.status.container_statuses if each.container_id}
+        return any(
+            each.name in started and self.runner.has_rule(each.image)
+            for each in pod.spec.containers
+            if any(mount.name in claims for mount in each.volume_mounts)
+        )
 
     def open_volumes(self) -> ProvisionedVolumes:
         """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError."""

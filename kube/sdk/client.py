@@ -693,7 +693,7 @@ class Client(TypedClient):
     ) -> Watch[T]:
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
         ADDED events. The watch resumes by itself unless it has ``timeout_seconds`` or ``buffer``. See
-        :class:`ClientWatch`.
+        ``ClientWatch``.
         """
         options = build_request_options(
             label_selector=label_selector,

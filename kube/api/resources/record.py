@@ -224,7 +224,7 @@ class Resource(Struct, frozen=True, kw_only=True):
         return label == "metadata.namespace" and (self.namespaced or not self.field_error)
 
     def field_label_error(self, label: str) -> str:
-        """Returns the error message for a label that :meth:`accepts_field_label` rejects."""
+        """Returns the error message for a label that ``accepts_field_label`` rejects."""
         if self.field_error:
             return self.field_error.format(label=label)
         return f'"{label}" is not a known field selector: only "metadata.name", "metadata.namespace"'

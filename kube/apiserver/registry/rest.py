@@ -1,11 +1,11 @@
 """The REST handlers for resources and subresources, and their result types
 (k8s.io/apiserver/pkg/registry/rest).
 
-A :class:`ResourceHandlers` record holds the REST handlers of a resource and its subresources. A handler has a
+A ``ResourceHandlers`` record holds the REST handlers of a resource and its subresources. A handler has a
 method for each verb that it serves, and each may raise ApiError. The protocols have upstream's names.
 
 For writes, ``backend.writes`` calls several handler methods in sequence. The handler is usually a
-``store.Store``. It is a ``subresources.ScaleRest`` for scale, and a :class:`CreateOnlyRestHandler` for kinds
+``store.Store``. It is a ``subresources.ScaleRest`` for scale, and a ``CreateOnlyRestHandler`` for kinds
 that are never stored.
 """
 

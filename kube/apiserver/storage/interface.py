@@ -1,7 +1,7 @@
 """The storage interface that the registry uses, and the entry types that all readers share.
 
 The behavior follows ``Interface`` in k8s.io/apiserver/pkg/storage. Keys are store keys, as bytes. Each stored
-version of an object has one :class:`StoredObjectVersion`, which all gets, lists and watches in the process
+version of an object has one ``StoredObjectVersion``, which all gets, lists and watches in the process
 share.
 """
 
@@ -62,7 +62,7 @@ class PerInstanceMemoCache(msgspec.Struct, eq=False, kw_only=True):
 
 
 class StoredObjectVersion(PerInstanceMemoCache, eq=False, gc=False):
-    """One stored version of an API object. It is immutable, except through :meth:`set_revision`.
+    """One stored version of an API object. It is immutable, except through ``set_revision``.
 
     - ``object``: the decoded object, whose resourceVersion is ``revision``.
     - ``value``: the stored JSON, which has no resourceVersion. None after a dry run, or if the object was

@@ -218,7 +218,7 @@ def default_paths(environ: Mapping[str, str] | None = None) -> tuple[Path, ...]:
 def load(
     path: str | os.PathLike[str] | None = None, *, environ: Mapping[str, str] | None = None
 ) -> Kubeconfig:
-    """Loads the given file, or else the files from :func:`default_paths`. Outside a pod, at least one file
+    """Loads the given file, or else the files from ``default_paths``. Outside a pod, at least one file
     must exist.
 
     In a pod without a kubeconfig, the only context is the pod's ServiceAccount. Raises KubeconfigError.

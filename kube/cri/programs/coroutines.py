@@ -16,10 +16,17 @@ PodFunction = Callable[[Any], Awaitable[object]]
 """A coroutine function that takes a ``kube.PodProgram``."""
 
 
+class _NotAsyncError(TypeError):
+    """Its traceback would show only this module."""
+
+
 async def run_to_exit_code(run: PodFunction, pod: object, write_log: Callable[[str, Stream], None]) -> int:
     """An exception is written to the log, and gives the exit code 1."""
     try:
         return _to_exit_code(await call_async_host_function(_call_until_exit, run, pod))
+    except _NotAsyncError as error:
+        write_log(f"TypeError: {error}", "stderr")
+        return 1
     except Exception:  # noqa: BLE001  # reported in the container's log
         write_log(traceback.format_exc().removesuffix("\n"), "stderr")
         return 1
@@ -30,7 +37,7 @@ async def _call_until_exit(run: PodFunction, pod: object) -> object:
     try:
         started: object = run(pod)
         if not inspect.isawaitable(started):
-            raise TypeError(f"{run!r} is not a coroutine function: define it with async def")
+            raise _NotAsyncError(f"{run!r} is not a coroutine function: define it with async def")
         return await started
     except SystemExit as error:
         failure = to_exception(error)

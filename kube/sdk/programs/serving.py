@@ -60,9 +60,13 @@ async def _serve_asgi(
     calls: dict[Any, None] = {}
 
     async def call_app(scope: Any, receive: Any, send: Any) -> None:
+        async def send_unless_killed(message: Any) -> None:
+            if not is_killed():  # Starlette would report the cancellation of its lifespan as a failure
+                await send(message)
+
         calls[task := asyncio.current_task()] = None
         try:
-            await app(scope, receive, send)
+            await app(scope, receive, send_unless_killed if scope["type"] == "lifespan" else send)
         except asyncio.CancelledError:
             if not is_killed():  # uvicorn would log the cancellation as the application's error
                 raise

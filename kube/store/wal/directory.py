@@ -140,7 +140,7 @@ def open_store(
         if count != replicas:
             raise DataDirectoryError(
                 f"{path} contains a store of {count} member{'s' * (count > 1)}, not of {replicas}: start it "
-                f"with --replicas {count}, or name another directory"
+                f"with --replicas {count} or replicas={count}, or name another directory"
             )
         return _open_members(path, stored, rng, options), stored.cluster_id
 

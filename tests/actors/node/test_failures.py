@@ -16,6 +16,7 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.kubelet.simulated.node_groups import NodeGroup
 from kube.simulation.loop import run
+from tests.cri.programs.workloads import build_deployment
 
 
 def virtual(test: Callable[..., Coroutine[None, None, None]]) -> Callable[..., None]:
@@ -172,3 +173,10 @@ async def test_the_pods_of_a_killed_node_can_be_evicted_at_once_and_the_node_men
         await whole.repair_node(first)
         await client.wait_for(Node, first, lambda node: is_node_ready(node) and not node.spec.taints)
         await started_pod(whole, "again", first)
+
+
+async def test_a_deployment_is_no_longer_ready_when_its_only_node_has_been_evicted():
+    async with Cluster(nodes=1, manifests=build_deployment(1)) as whole:
+        await whole.client.wait_for("deployment/web")
+        await whole.kill_node("node-0", evict=True)
+        assert not (await whole.client.get("deployment/web")).status.ready_replicas

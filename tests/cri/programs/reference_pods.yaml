@@ -148,7 +148,7 @@ grace-period:
 
 container-name: {args: [container], sees: [""], embedded: [main]}
 process-environment: {args: [process_env OWN], env: [{name: OWN, value: a}], sees: [a], embedded: []}
-outside-of-volumes: {args: [write /tmp/a text], sees: [], embedded: [KeyError]}
+outside-of-volumes: {args: [write /dev/shm/a text], sees: [], embedded: [KeyError]}
 service-without-endpoints: {args: [call empty 80], sees: [ConnectionRefusedError], embedded: [ConnectionResetError]}
 nested-mount:
   args: [read /journal/inner/a, ls /journal]

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import shutil
 from pathlib import Path
 
 from kube import Cluster
@@ -94,3 +95,16 @@ async def test_config_maps_are_mounted_and_updated_without_symlinks(monkeypatch)
         await until(lambda: pod.path("/data/a").read_text() == "new")
         assert not pod.path("/data/b").exists()
         assert pod.path("/etc/a.txt").read_text() == "old"
+
+
+async def test_a_restart_warns_if_the_files_of_claims_are_gone(tmp_path, caplog):
+    pod = build_pod(
+        spec={"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]},
+        volumeMounts=MOUNTS,
+    )
+    settings = {"data_dir": tmp_path, "programs": {"web": idle}, "manifests": [CLAIM, pod]}
+    for is_warned in (False, True):
+        async with Cluster(**settings) as cluster:
+            await cluster.client.wait_for("pod/web")
+        assert ("pods get empty volumes" in caplog.text) == is_warned
+        shutil.rmtree(tmp_path / "nodes")

@@ -123,3 +123,11 @@ async def test_the_next_candidate_leads_when_the_leader_leaves(store):
         await leader.proclaim(b"changed")
         assert await store.get_elected("boss") == b"changed"
     assert [second.result(), await store.get_elected("boss")] == [b"second", None]
+
+
+async def test_an_endpoint_without_its_scheme_is_not_taken_for_a_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ValueError, match="write etcd://localhost:2379"):
+        async with open_store("localhost:2379"):
+            pass
+    assert not (tmp_path / "localhost:2379").exists()
