@@ -84,6 +84,13 @@ def test_an_application_keeps_its_names_and_its_references_stay_in_the_copy():
     assert copy["clusterrolebinding/web"]["subjects"][0]["namespace"] == namespace
 
 
+def test_a_host_name_with_the_port_of_its_service_leads_to_the_copys_pod():
+    settings = obj("ConfigMap", data={"url": "sql://u@db-0.db.prod:443/a", "site": "https://db.com/"})
+    plan = Plan(save_steps([settings, service("db"), deployment("db") | {"kind": "StatefulSet"}]))
+    copied = Copier(plan, plan.sources["a"], "run").rewrite_hosts(settings["data"])
+    assert copied == {"url": f"sql://u@db-{COPY}-0.db-{COPY}.{RUN}:443/a", "site": "https://db.com/"}
+
+
 def test_numbered_names_warn_of_a_variable_that_names_a_service():
     web = deployment(container={"env": [{"name": "DB_HOST", "value": "db"}]})
     assert "DB_HOST in deployment/web names the Service db" in Plan(save_steps([web, service("db")])).notes[0]

@@ -60,6 +60,14 @@ def test_a_harmful_run_is_refused_before_any_write_with_the_object_and_the_flag(
             measure(server, save_steps([tree], {"patch": "a", "with": patch}))
 
 
+def test_a_copy_that_would_call_the_original_service_is_refused(server):
+    server.client.apply(
+        [obj("Namespace", "prod"), service("db") | {"metadata": {"name": "db", "namespace": "prod"}}]
+    )
+    with pytest.raises(BenchmarkError, match=r"db\.prod leads to an existing Service"):
+        measure(server, save(service("db"), obj("ConfigMap", data={"host": "db.prod", "file": "db.conf"})))
+
+
 def test_the_flag_allows_an_effect_and_a_workload_without_pods_is_reported(server):
     result = measure(server, save(service(type="LoadBalancer")), "-n default --allow cloud")
     assert medians(result)["create: throughput"] > 0

@@ -63,7 +63,9 @@ def describe_broken_references(sources: list[Source]) -> Iterator[str]:
             settings[f"An argument of {container.name}"] = " ".join(container.args)
         for service in services:
             for key, value in settings.items():
-                if re.search(rf"(^|[\s=@,]|//){re.escape(service)}($|[\s.:/,])", str(value)):
+                if re.search(
+                    rf"(^|[\s=@,]|//){re.escape(service)}(?!\.[\w-]+(\.svc|:\d))($|[\s.:/,])", str(value)
+                ):
                     yield (
                         f"{key} in {source.reference} names the Service {service}, but each copy's has a numbered "
                         f"name. Write {service}-{COPY} in both places, or give each copy a namespace."

@@ -362,6 +362,10 @@ def _reject_duplicates(sources: list[Source]) -> None:
 
 def _open(path: Path, data: bytes | None) -> ConfigFile:
     if data is None and path.is_dir():
+        if (path / "Chart.yaml").is_file():
+            raise ConfigFileError(
+                str(path), 0, "", f"it is a chart: use helm template {path} | kube bench run -"
+            )
         if any(path.glob("[kK]ustomization*")):
             why = f"it is a kustomization: use kubectl kustomize {path} | kube bench run -"
             raise ConfigFileError(str(path), 0, "", why)

@@ -44,7 +44,11 @@ class Copier:
         }
         self._services = [each for each in sources if each.builtin_kind == "Service"]
         names = "|".join(re.escape(each.name) for each in self._services) or "(?!)"
-        self._host_pattern = re.compile(rf"(?<![\w-])({names})\.([a-z0-9-]+)(?=(\.svc\b)|[^\w.-]|$)")
+        self._host_pattern = re.compile(
+            rf"(?<![\w-])(?:([a-z0-9-]+)(-\d+\.))?({names})\.([a-z0-9-]+)(?=(\.svc\b)|:(\d+)|[^\w.-]|$)"
+        )
+        self.ambiguous_hosts: set[tuple[str, str]] = set()
+        """The names such as ``db.prod`` that were left as they are, because ``prod`` need not be a namespace."""
 
     def get_namespace(self, source: Source) -> str:
         return self._namespaces[source.namespace] if source.is_namespaced else ""
@@ -98,12 +102,15 @@ class Copier:
         return tree
 
     def _rewrite_host(self, found: re.Match[str]) -> str:
-        name, namespace, suffix = found.groups()
+        stateful_set, ordinal, name, namespace, suffix, port = found.groups("")
         for each in self._services:
             # Charts often leave the namespace out of the Service, and still write it into host names.
-            home = each.metadata.get("namespace") or (namespace if suffix else each.namespace or "default")
+            is_host = suffix or port in map(str, find_values(each.spec, "port"))
+            home = each.metadata.get("namespace") or (namespace if is_host else each.namespace or "default")
             if (each.name, home) == (name, namespace):
-                return f"{self._choose_name(each)}.{self.get_namespace(each)}"
+                pod = self._names.get(("StatefulSet", stateful_set), stateful_set) + ordinal
+                return f"{pod}{self._choose_name(each)}.{self.get_namespace(each)}"
+        self.ambiguous_hosts.add((name, namespace))
         return found[0]
 
     def _rewrite_secret(self, tree: Tree) -> None:

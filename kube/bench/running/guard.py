@@ -15,6 +15,7 @@ from kube.bench.inputs import effects
 from kube.bench.inputs.effects import DISK, NEIGHBORS, UNKNOWN, Harm
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, CRD, RUN, Source, Tree, find_values, get_map, get_storage_class
+from kube.bench.inputs.templates import Copier
 from kube.bench.running.discovery import Discovery, Resource
 
 Harms = Iterator[tuple[str, Harm]]
@@ -44,6 +45,7 @@ class Guard:
             for path, harm in (*self._check(source, source), *self._check_name(source)):
                 known.add((source, path, harm))
                 yield f"{source.reference}: {path or 'it'}", harm
+        yield from self._check_host_names()
         for step in self._plan.steps:
             if step.body and (original := self._plan.find_object(step.workload, step.object)):
                 tree = apply_merge_patch(
@@ -69,6 +71,18 @@ class Guard:
                 yield "its PVC" if source.pod else "", Harm("disks", why)
         if self._plan.namespace:
             yield from self._check_neighbors(source, original)
+
+    def _check_host_names(self) -> Harms:
+        """Only the cluster can tell that ``db.prod`` is the original of the manifest's Service."""
+        for sources in (self._plan.setup, *self._plan.sources.values()):
+            copier = Copier(self._plan, sources, self._target.run_id)
+            for source in sources:
+                copier.build_tree(source)
+            for name, namespace in sorted(copier.ambiguous_hosts):
+                services = self._list(Resource("v1", "services", True).build_path(namespace))
+                if any(each["metadata"]["name"] == name for each in services or ()):
+                    why = f"leads to an existing Service, and not to the copy's: write {name}"
+                    yield f"the host name {name}.{namespace}", Harm("neighbors", why)
 
     def _check_name(self, source: Source) -> Harms:
         if RUN in source.name or source.builtin_kind in (*effects.ADMISSION_KINDS, "APIService"):
