@@ -10,6 +10,7 @@ from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.clock import LoopClock
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
+from kube.testing.failed_tasks import FailedTasks
 
 _START_TIME: Final = 1_800_000_000
 """The cluster's time at the start of every run, in seconds since 1970."""
@@ -47,6 +48,7 @@ class SeededRun:
         __tracebackhide__ = True
         loop.network.max_start_delay = self._start_delay
         timeline = loop.network.timeline
+        failed_tasks = FailedTasks(loop)
         async with AsyncExitStack() as stack:
             if self._settings or "kube_cluster" in arguments:
                 cluster = Cluster(seed=self._seed, clock=LoopClock(_START_TIME), **self._settings)
@@ -58,6 +60,10 @@ class SeededRun:
             finally:
                 timeline.record("the test ended")
                 self.report = timeline.format(is_complete=self._is_verbose)
+                errors = failed_tasks.collect()
+            if errors:
+                errors[0].add_note("It was raised in a task that the test started, and never awaited.")
+                raise errors[0]
 
     async def _run_with_timeout(self, test: _Test, arguments: dict[str, Any]) -> None:
         """A cluster always has timers, so without a limit a test that hangs would run forever."""

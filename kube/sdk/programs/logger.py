@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable
 
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.cri.programs.log import Stream
 
 
@@ -13,6 +14,8 @@ class _ContainerLogHandler(logging.Handler):
         self._write = write
 
     def emit(self, record: logging.LogRecord) -> None:
+        if record.exc_info and (process := CURRENT_PROCESS.get()):
+            process.record_exception(record.exc_info[1])
         try:
             self._write(self.format(record), "stderr")
         except Exception:  # noqa: BLE001  # a handler must not raise

@@ -71,6 +71,10 @@ class _Task(asyncio.Task[Any]):
     number = 0
     __hash__ = _hash_by_first_use
 
+    def cancel(self, msg: Any = None) -> bool:
+        """Asyncio's method would hide the exception of a task that has failed already."""
+        return not self.done() and super().cancel(msg)
+
 
 def _create_task(loop: asyncio.AbstractEventLoop, coro: Coroutine[Any, Any, Any], **options: Any) -> _Task:
     return _Task(coro, loop=loop, **options)

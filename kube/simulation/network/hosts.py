@@ -101,6 +101,10 @@ class Process:
         finally:
             self._end("exited")
 
+    def record_exception(self, error: BaseException) -> None:
+        """Adds an exception that does not end the process to the timeline."""
+        self._timeline.record_failure(f"{self.name} raised {error!r}")
+
     def kill(self) -> None:
         """Stops the process's code where it is, and resets its connections. Idempotent."""
         self._end("was killed", is_killed=True)

@@ -125,6 +125,10 @@ class ClusterObjects:
             name = new.metadata.name
             self.nodes[name] = new
             self.node_ips |= {each.address: name for each in new.status.addresses}
+            if old is not None and old.spec.unschedulable != new.spec.unschedulable:
+                self._timeline.record(
+                    f"node {name} is {'cordoned' if new.spec.unschedulable else 'uncordoned'}"
+                )
             if old is not None and is_node_ready(old) != is_node_ready(new):
                 self._timeline.record(f"node {name} is {'Ready' if is_node_ready(new) else 'NotReady'}")
 
@@ -146,4 +150,6 @@ class ClusterObjects:
 def _describe_state(pod: Pod) -> str:
     if pod.metadata.deletion_timestamp is not None:
         return "terminating"
+    if any(each.reason == "Unschedulable" for each in pod.status.conditions):
+        return "unschedulable"
     return "ready" if is_pod_ready(pod) else "not ready"
