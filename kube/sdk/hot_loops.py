@@ -71,7 +71,12 @@ class HotLoopDetector:
         changed = {}
         for old, new in streak.changes:
             if old is None or new is None:
-                return False
+                if not any((old or new).metadata.uid == written for written, _ in streak.writes):
+                    return False
+                if new is not None:  # each new object has another uid, so count them by kind
+                    streak.fields.setdefault(new.kind, Counter()).update(["metadata.uid"])
+                    changed[new.kind] = new
+                continue
             uid = new.metadata.uid
             paths = list(_iter_changed_paths(to_tree(old), to_tree(new), ""))
             is_status = all(each.partition(".")[0] == "status" for each in paths)
@@ -88,7 +93,7 @@ class HotLoopDetector:
             if streak.calls[uid] == _CALLS and obj.kind not in self._reported_kinds:
                 self._reported_kinds.add(obj.kind)
                 get_logger(USER).warning(
-                    "the function keeps triggering itself, because each call writes a new value: "
+                    "the function keeps triggering itself, because each call writes a new value or object: "
                     "write it only when something else has changed",
                     controller=self._controller,
                     key=key,

@@ -214,7 +214,7 @@ class FunctionReconciler:
         if call.obj is None:
             self._loops.forget(key)
         else:
-            self._loops.end_call(key, call.history.writes)
+            self._loops.end_call(key, (*call.history.creations, *call.history.writes))
             if is_retried:
                 self._ignored_versions[key] = call.find_own_status_versions()
                 call.changes -= self._ignored_versions[key]

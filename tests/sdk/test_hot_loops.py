@@ -21,6 +21,10 @@ async def write_secret(obj, client, number):
     )
 
 
+async def create_secret(obj, client, number):
+    await client.create(manifest("v1", "Secret", f"s{number}"), owner=obj)
+
+
 async def write_deployment(obj, client, number):
     pod = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
     spec = {
@@ -69,6 +73,7 @@ def list_warnings(caplog, write, edit_seconds=0, **options):
     [
         (write_status, "status.conditions[0].message"),
         (write_secret, "data.key"),
+        (create_secret, "metadata.uid"),
         (write_deployment, "spec.minReadySeconds"),
     ],
 )

@@ -245,3 +245,16 @@ async def test_the_default_certificate_is_found_without_a_writable_directory(tmp
             ) as response,
         ):
             assert response.status == 404
+
+
+@on_virtual_time
+async def test_correcting_an_unfit_object_does_not_bypass_the_comparison_with_it(cluster, client, caplog):
+    def validate(obj, old):
+        if old is not None and old.spec.host != obj.spec.host:
+            raise ValueError("the host is immutable")
+
+    await client.apply([OPEN_CRD, stored(host="a")])
+    async with serving(client, Site, validate=validate):
+        with pytest.raises(ApiError, match="the host is immutable"):
+            await client.patch("site/shop", {"spec": {"image": "a", "host": "b"}})
+        await client.patch("site/shop", {"spec": {"image": "a"}})

@@ -31,6 +31,7 @@ class CallHistory:
         the objects that it gets.
         """
         self.writes: deque[Write] = deque(maxlen=_MAX_ENTRIES)
+        self.creations: deque[Write] = deque(maxlen=_MAX_ENTRIES)
 
     def wrap(self, transport: Transport) -> "CallHistory":
         """Returns a transport that records the requests to another one in this history."""
@@ -50,6 +51,8 @@ class CallHistory:
                     del self._versions[next(iter(self._versions))]
                 if request.verb in ("update", "patch") and meta.resource_version.isdecimal():
                     self.writes.append(Write(request, obj))
+                elif request.verb == "create":
+                    self.creations.append(Write(request, obj))
         return result
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:

@@ -2,6 +2,7 @@
 
 import contextvars
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from msgspec.inspect import AnyType
@@ -150,6 +151,12 @@ class Reviewer:
         try:
             return None if tree is None else self._decode(route, tree)
         except InvalidError as error:  # a rejection would keep anyone from correcting the object
+            if tree is not None and (cls := get_user_class(route.kind)):
+                decoder = UncheckedDecoder()
+                with suppress(TypeError, ValueError):  # from __post_init__
+                    old = decoder.decode(cls, tree)
+                    if not any(each.has_wrong_type for each in decoder.misfits):
+                        return old
             _LOG.warning("the stored object does not fit its class, so old is None", error=str(error))
             return None
 
