@@ -1,8 +1,5 @@
-"""Says which members of the public classes are for users. As a program, it writes their signatures to a file,
-and the links to their source to the API pages.
-"""
+"""Says which members of the public classes are for users. As a program, it writes their signatures to a file."""
 
-import fnmatch
 import re
 from collections.abc import Iterator
 from functools import cache
@@ -15,8 +12,6 @@ import griffe
 
 ROOT = Path(__file__).parent.parent
 SIGNATURES = ROOT / "tests/docs/public_signatures.txt"
-PAGES = sorted(ROOT.glob("docs/reference/api/*.md"))
-SOURCE_LINKS = "\n<!-- `make generate` writes the rest, and the site omits it. -->\n"
 PUBLIC = (
     "kube",
     "kube.testing",
@@ -201,19 +196,5 @@ def format_signatures() -> str:
     return "\n".join(lines) + "\n"
 
 
-def add_source_links(page: str) -> str:
-    """Without MkDocs, a line such as ``::: kube.Client`` shows nothing."""
-    text = page.partition(SOURCE_LINKS)[0]
-    objects = load_public_objects()
-    links = [
-        f"[`{path.rpartition('.')[2]}`](../../../{objects[path].filepath.relative_to(ROOT).as_posix()})"
-        for pattern in re.findall(r"::: (\S+)", text)
-        for path in fnmatch.filter(objects, pattern)
-    ]
-    return f"{text}{SOURCE_LINKS}\nThe source documents each name:\n" + ",\n".join(links) + ".\n"
-
-
 if __name__ == "__main__":
     SIGNATURES.write_text(format_signatures(), encoding="utf-8")
-    for file in PAGES:
-        file.write_text(add_source_links(file.read_text(encoding="utf-8")), encoding="utf-8")

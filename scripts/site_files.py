@@ -9,7 +9,7 @@ from typing import Any
 from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File, Files
 
-from scripts.public_api import SOURCE_LINKS, list_members, load_public_objects, walk
+from scripts.public_api import list_members, load_public_objects, walk
 
 _ROOT = Path(__file__).parent.parent
 _PAGES = ("*.md", "benchmarks/README.md", "docs/**/*.md")
@@ -22,7 +22,7 @@ def on_files(files: Files, config: Any) -> Files:
     linked = {
         posixpath.normpath(posixpath.join(posixpath.dirname(page), target))
         for page in pages
-        for target in _LINK.findall((_ROOT / page).read_text(encoding="utf-8").partition(SOURCE_LINKS)[0])
+        for target in _LINK.findall((_ROOT / page).read_text(encoding="utf-8"))
     }
     theme = [file for file in files if file.src_dir != config.docs_dir]
     own = [
@@ -43,7 +43,7 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
             blocks.append(f"::: {path}\n    options: {{members: {names}, inherited_members: {names}}}\n")
         return "\n".join(blocks)
 
-    return re.sub(r"^::: (\S+)$", expand, markdown.partition(SOURCE_LINKS)[0], flags=re.MULTILINE)
+    return re.sub(r"^::: (\S+)$", expand, markdown, flags=re.MULTILINE)
 
 
 def on_post_build(config: Any) -> None:

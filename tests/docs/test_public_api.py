@@ -16,11 +16,9 @@ from scripts.public_api import (
     ATTRIBUTES,
     INTERNAL,
     OPAQUE,
-    PAGES,
     PUBLIC,
     SHOWN,
     SIGNATURES,
-    add_source_links,
     format_signatures,
     load_public_objects,
     walk,
@@ -56,13 +54,6 @@ def test_the_public_signatures_are_the_recorded_ones() -> None:
     assert SIGNATURES.read_text(encoding="utf-8") == format_signatures(), (
         "run make generate, and review the diff"
     )
-
-
-@pytest.mark.long
-def test_the_api_pages_link_to_the_source_of_each_name() -> None:
-    for page in PAGES:
-        text = page.read_text(encoding="utf-8")
-        assert text == add_source_links(text), "run make generate"
 
 
 @pytest.mark.long
