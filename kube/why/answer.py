@@ -236,7 +236,9 @@ async def _explain_pod(
         findings=await _redact_findings(client, pod, collect_findings(evidence)),
         decision=made,
         notes=tuple(notes),
-        simulated=evidence.node is not None and is_simulated(evidence.node) and not programs,
+        simulated=evidence.node is not None
+        and is_simulated(evidence.node)
+        and any(each.name not in programs for each in pod.spec.containers),
         commands_not_run=tuple(_iter_commands_not_run(pod)),
         coroutines=coroutines,
         host_programs=tuple(name for name in programs if name not in coroutines),

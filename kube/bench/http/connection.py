@@ -31,9 +31,12 @@ class RefusedError(BenchmarkError):
     """An unsuccessful response. ``message`` is the server's own."""
 
     def __init__(self, url: str, asked: str, status: int, message: str) -> None:
-        super().__init__(f"{url} answered {asked} with {status}: {message}")
+        super().__init__(url, asked, status, message)
         self.status = status
         self.message = message
+
+    def __str__(self) -> str:
+        return "{} answered {} with {}: {}".format(*self.args)
 
 
 @dataclass(eq=False)

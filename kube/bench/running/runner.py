@@ -7,7 +7,7 @@ from array import array
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache, partial
+from functools import partial
 from math import inf
 from urllib.parse import quote
 
@@ -86,7 +86,8 @@ class _StepRun:
         self._step = step
         self._observer = run.observer
         self._endpoint = run.prepared.target.endpoint
-        self._build_get = lru_cache(maxsize=1)(partial(self._endpoint.request, "GET"))
+        self._last_get = "", b""
+        """A path and its request. Readers repeat the same one."""
         self._copies = run.copies[step.workload]
         self._templates = run.prepared.templates[step.workload]
         self._deletion_stages = run.prepared.list_deletion_stages(step.workload)
@@ -248,7 +249,9 @@ class _StepRun:
             )
         if verb == "delete":
             return self._endpoint.request("DELETE", f"{path}?propagationPolicy=Background")
-        return self._build_get(path)
+        if path != self._last_get[0]:
+            self._last_get = path, self._endpoint.request("GET", path)
+        return self._last_get[1]
 
     def _fill(self, body: str, copy: int) -> bytes:
         return body.replace(COPY, str(copy)).replace(ARRIVAL, str(self._started)).encode()

@@ -179,7 +179,7 @@ class SharedInformer(Generic[T]):
                     await done
         self._notifications += 1
         if self._notifications % self._events_per_checkpoint == 0:
-            await checkpoint(8 * self._events_per_checkpoint, "informers")
+            await checkpoint(24 * self._events_per_checkpoint, "informers")
 
     @staticmethod
     async def _call_listener(listener: Listener[T], old: T | None, new: T | None) -> None:

@@ -7,10 +7,10 @@ import socket
 from collections.abc import Sequence
 from contextlib import ExitStack
 from contextvars import Context
-from functools import lru_cache
 from ipaddress import ip_address
 from typing import Final
 
+from kube.base.cache import memoize
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.tcp import (
@@ -231,7 +231,7 @@ def _is_local(host: Host, ip: str) -> bool:
     return ip in (ANY_ADDRESS, host.ip) or ip.startswith("127.")
 
 
-@lru_cache(maxsize=1024)
+@memoize(1024)
 def _is_ip_address(text: str) -> bool:
     try:
         ip_address(text)

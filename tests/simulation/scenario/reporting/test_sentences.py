@@ -204,5 +204,5 @@ def test_each_reason_has_a_line_and_only_acceptable_ones_are_offered():
     ],
 )
 def test_an_answer_is_qualified_by_what_was_not_checked(ledger, summary):
-    answer = build_answer(ledger, "It fits.", (("workload",), [("web",)]), (), ())
+    answer = build_answer(ledger, "It fits.", (("workload",), [("web",)]), (), result())
     assert (answer.summary, answer.headings, answer.rows) == (summary, ("workload",), (("web",),))
