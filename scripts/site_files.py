@@ -39,7 +39,7 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
     def expand(line: re.Match[str]) -> str:
         blocks = []
         for path in fnmatch.filter(load_public_objects(), line[1]):
-            names = list(list_members(path))
+            names = sorted(list_members(path), key=lambda name: (name != "__init__", "subresource" in name))
             blocks.append(f"::: {path}\n    options: {{members: {names}, inherited_members: {names}}}\n")
         return "\n".join(blocks)
 
