@@ -96,6 +96,7 @@ nav:
     - docs/reference/api/types.md
   - Scenario files: docs/reference/scenario-files.md
   - Status: docs/reference/status.md
+  - Platforms: docs/reference/platforms.md
   - Compatibility: docs/reference/compatibility.md
   - Kubernetes versions: docs/reference/versions.md
   - Controllers: docs/reference/controllers.md

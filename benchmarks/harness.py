@@ -31,6 +31,7 @@ from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result, Row
 
 PACKAGES = ("kube-actors", "aiohttp", "msgspec", "numpy", "uvloop")
+UNAVAILABLE = () if sys.platform == "linux" else ("proxy/rules",)
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 FAIL_IF_WORSE_HELP = "exit with status 1 if a compared row is worse, or else with 3 if one has no verdict"
 
@@ -144,6 +145,8 @@ def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Names
 
 def load(name: str) -> ModuleType:
     """Imports a benchmark. Raises BenchmarkError if it cannot run on this machine."""
+    if name in UNAVAILABLE:
+        raise BenchmarkError(f"{name} needs Linux, because it uses namespaces and nftables")
     try:
         return import_module(f"benchmarks.{name.replace('/', '.')}")
     except ImportError as error:

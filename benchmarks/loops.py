@@ -2,11 +2,16 @@
 
 import asyncio
 import gc
+import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final, TypeVar
 
-import uvloop
+PLAIN_LOOPS: Final[dict[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {"asyncio": asyncio.run}
+if sys.platform != "win32":
+    import uvloop
+
+    PLAIN_LOOPS["uvloop"] = uvloop.run
 
 T = TypeVar("T")
 GC_THRESHOLDS: Final = (20_000, 125, 100)
@@ -28,13 +33,12 @@ def collector_of_kube_up() -> Iterator[None]:
 
 
 def run_as_kube_up(main: Coroutine[Any, Any, T]) -> T:
-    """Run on uvloop, with less frequent garbage collection."""
+    """Run on uvloop, except on Windows, and with less frequent garbage collection."""
     with collector_of_kube_up():
-        return uvloop.run(main)
+        return PLAIN_LOOPS.get("uvloop", asyncio.run)(main)
 
 
 LOOPS: Final[Mapping[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {
     "asyncio": asyncio.run,
     "as kube up": run_as_kube_up,
 }
-PLAIN_LOOPS: Final = {"asyncio": asyncio.run, "uvloop": uvloop.run}

@@ -21,7 +21,7 @@ from kube import ApiError, Cluster, Informer
 from kube.api.readiness import parse_goal
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
-from kube.bench.processes import directory, megabytes, processor_seconds, require_linux
+from kube.bench.processes import HAS_PROC, directory, megabytes, processor_seconds
 from kube.bench.reporting.results import percentile
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.shake.programs import SubprocessProgram
@@ -78,7 +78,8 @@ def run(report: Report, options: Namespace) -> None:
         raise BenchmarkError(
             f"give --object, and the operator's command after --. {(__doc__ or '').splitlines()[2]}"
         )
-    require_linux()
+    if not HAS_PROC:
+        report.note("The operator's memory and processor time are measured only on Linux.")
     try:
         objects = [item.tree for item in sources.read_objects(options.object)]
         if len(objects) != 1:
@@ -250,12 +251,13 @@ async def load(
         name = f"time until ready, {'max' if rank == 100 else f'p{rank}'}"
         row = report.row(name, "ms", chart="Time until ready", is_detail=rank == 100)
         row.samples.append(percentile(observer.latencies, rank) * 1e3)
-    report.row("operator: peak memory", "MB").samples.append(
-        sum(megabytes(pid, "VmHWM") for pid in list_processes(operator))
-    )
-    report.row("operator: processor time for each object", "ms", chart="Processor time").samples.append(
-        used / options.count * 1e3
-    )
+    if HAS_PROC:
+        report.row("operator: peak memory", "MB").samples.append(
+            sum(megabytes(pid, "VmHWM") for pid in list_processes(operator))
+        )
+        report.row("operator: processor time for each object", "ms", chart="Processor time").samples.append(
+            used / options.count * 1e3
+        )
     report.row("cluster: load", "% of a core", is_detail=True).samples.append(100 * share)
     add_requests(report, observer, options.count)
 
@@ -276,5 +278,7 @@ def add_requests(report: Report, observer: Observer, objects: int) -> None:
 
 
 def list_processes(operator: SubprocessProgram) -> list[int]:
-    """Returns the PIDs of the operator and its descendants, or an empty list if it has ended."""
-    return [] if operator.exit_reason() is not None else [operator.pid, *descendants(operator.pid)]
+    """Returns the PIDs of the operator and its descendants, or an empty list if they can't be measured."""
+    if not HAS_PROC or operator.exit_reason() is not None:
+        return []
+    return [operator.pid, *descendants(operator.pid)]

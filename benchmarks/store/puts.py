@@ -10,7 +10,7 @@ from itertools import product
 from typing import Any
 
 from benchmarks.harness import Parser, Report
-from benchmarks.loops import run_as_kube_up
+from benchmarks.loops import PLAIN_LOOPS, run_as_kube_up
 from benchmarks.store.members import open_store
 from kube.bench.processes import directory
 from kube.bench.reporting.results import Row
@@ -121,7 +121,9 @@ async def settled(store: LocalStore) -> list[Member]:
     return members
 
 
-LOOPS: dict[str, Loop] = {"asyncio": asyncio.run, "uvloop": run_as_kube_up}
+LOOPS: dict[str, Loop] = {
+    name: run_as_kube_up if name == "uvloop" else run for name, run in PLAIN_LOOPS.items()
+}
 
 
 def add_options(parser: Parser) -> None:

@@ -78,7 +78,7 @@ class Listening:
         """A client that is connected or still connecting, and sends nothing."""
         client = socket.socket()
         client.setblocking(False)
-        assert client.connect_ex(("127.0.0.1", self.port)) in {0, errno.EINPROGRESS}
+        assert client.connect_ex(("127.0.0.1", self.port)) in {0, errno.EINPROGRESS, errno.EWOULDBLOCK}
         return client
 
 

@@ -16,6 +16,8 @@ MOVED = {"kube.client.objects.sources": "kube.sdk.sources"}
 
 @pytest.mark.parametrize(("module", "members"), [*RENAMED_IN_0_4.items(), *RENAMED_IN_0_5.items()])
 def test_the_tables_have_the_current_names(module, members):
+    if module == "kube.cri.machine" and sys.platform != "linux":
+        pytest.skip("only Linux has namespaces")
     source = Path(import_module(MOVED.get(module, module)).__file__).read_text(encoding="utf-8")
     names = {part for current in members for part in current.split(".")}
     assert {name for name in names if not re.search(rf"(def |class |self\.){name}\b", source)} == set()

@@ -24,6 +24,7 @@ from kube.bench.reporting.results import Result, Row
 from kube.cli.heap import GC_THRESHOLDS
 from kube.testing import KubeServer
 from tests.e2e.harness import kube
+from tests.platforms import needs
 
 LINUX = pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 QUIET = [10.0, 10.2, 9.9, 10.1, 9.8]
@@ -37,7 +38,9 @@ def in_a_folder_of_its_own(tmp_path, monkeypatch):
 def options(name, arguments):
     try:
         module = harness.load(name)
-    except BenchmarkError:
+    except BenchmarkError as error:
+        if name in harness.UNAVAILABLE:
+            pytest.skip(str(error))
         pytest.importorskip("uvloop")  # Windows has none
         raise
     return harness.parse(name, module, arguments.split())
@@ -185,7 +188,6 @@ def operator_arguments(*more):
     ]
 
 
-@LINUX
 @pytest.mark.long
 def test_an_operator_is_measured_with_its_requests_for_each_object(tmp_path):
     program = ["--", sys.executable, str(EXAMPLE / "sites.py"), "--results", "its-own", "-h"]
@@ -200,12 +202,13 @@ def test_an_operator_is_measured_with_its_requests_for_each_object(tmp_path):
         sum(rows[name] for name in rows if re.match(r"requests: \w+ ", name))
     )
     assert 0 < rows["time until ready, p50"] <= rows["time until ready, max"] <= 5e3 / rows["objects ready"]
-    assert rows["operator: peak memory"] > 10
-    assert rows["operator: processor time for each object"] > 0
+    if sys.platform == "linux":  # they come from /proc
+        assert rows["operator: peak memory"] > 10
+        assert rows["operator: processor time for each object"] > 0
 
 
 @pytest.mark.long
-@LINUX
+@needs.shell
 @pytest.mark.parametrize(
     ("more", "message"),
     [
@@ -264,6 +267,7 @@ def test_a_ratio_is_above_one_where_this_project_is_ahead():
     ]
 
 
+@needs.file_modes
 def test_versus_says_what_to_install_and_prefers_the_etcd_beside_kubernetes(tmp_path):
     with pytest.raises(BenchmarkError, match=r"no program kube-apiserver .* kubernetes-server"):
         Kubernetes.find(tmp_path, None)
@@ -360,6 +364,7 @@ def test_a_small_run_passes_its_own_checks(name, arguments, row):
     assert measured.median > 0
 
 
+@LINUX
 def test_each_overload_run_adds_a_sample():
     arguments = "--rows small --transports embedded --scale 0.002 --runs 2"
     rows = harness.measure("apiserver/overload", arguments.split()).rows

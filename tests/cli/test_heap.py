@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from kube.cli import heap
+from tests.platforms import needs
 
 FRAGMENTED = """
 import re
@@ -26,6 +27,7 @@ print(before, resident())
 
 
 @pytest.mark.skipif(heap.find_malloc_trim() is None, reason="the C library has no malloc_trim")
+@needs.proc
 def test_free_memory_between_objects_is_given_back():
     printed = subprocess.run([sys.executable, "-c", FRAGMENTED], capture_output=True, text=True, check=True)
     before, after = map(int, re.findall(r"\d+", printed.stdout))

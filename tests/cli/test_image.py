@@ -10,6 +10,7 @@ from kube.cli.main import kube
 from tests.cri.gate import require_user_namespaces
 from tests.cri.images.building import Built, entry, layer, push
 from tests.cri.images.conftest import registry
+from tests.platforms import needs
 
 __all__ = ["registry"]
 
@@ -31,6 +32,7 @@ async def pushed(address):
     return image
 
 
+@needs.namespaces
 def test_a_pull_takes_a_mirror_and_goes_on_without_a_missing_helper(registry, run, tmp_path):
     import asyncio
 
@@ -44,6 +46,7 @@ def test_a_pull_takes_a_mirror_and_goes_on_without_a_missing_helper(registry, ru
     assert (code, output.splitlines()) == (0, [warning, image.id])
 
 
+@needs.namespaces
 def test_images_are_pulled_listed_and_removed(registry, run):
     import asyncio
 

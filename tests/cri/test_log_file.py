@@ -26,7 +26,7 @@ async def read(log: ContainerLogFile, options: PodLogOptions) -> bytes:
 
 async def test_lines_are_joined_and_have_their_times(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
-    path.write_text(LINES + "2026-01-02T03:04:07Z stdout F not yet comp")
+    path.write_text(LINES + "2026-01-02T03:04:07Z stdout F not yet comp", newline="\n")
     assert await read(log_of(path), PodLogOptions()) == b"one\ntwo\n"
     assert (await read(log_of(path), PodLogOptions(timestamps=True))).startswith(
         b"2026-01-02T03:04:05.123456000Z one\n"
@@ -46,11 +46,11 @@ async def test_a_follower_sees_the_lines_before_and_after_a_rotation(tmp_path: P
         read(ContainerLogFile(path, lambda: running, asyncio.sleep), PodLogOptions(follow=True))
     )
     await asyncio.sleep(0)  # it begins before there is a file
-    path.write_text(LINES)
+    path.write_text(LINES, newline="\n")
     old = path.rename(tmp_path / "0.log.1")
-    with old.open("a") as file:
+    with old.open("a", newline="\n") as file:
         file.write("2026-01-02T03:04:07Z stdout F three\n")
-    path.write_text("2026-01-02T03:04:08Z stdout F four\n")
+    path.write_text("2026-01-02T03:04:08Z stdout F four\n", newline="\n")
     running = False
     text = await reading
     assert text.endswith(b"four\n")
@@ -66,7 +66,7 @@ async def test_a_follower_that_goes_away_closes_the_file(tmp_path: Path) -> None
         return any(each.resolve() == path.resolve() for each in Path("/proc/self/fd").iterdir())
 
     path = tmp_path / "0.log"
-    path.write_text(LINES)
+    path.write_text(LINES, newline="\n")
     log = log_of(path, running=True)  # it stays, as in the traceback of a cancelled task
     pieces = read_log(log, PodLogOptions(follow=True), 0.0)
     assert not is_open()

@@ -9,8 +9,10 @@ import pytest
 
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.relay import PodPortRelay, Streams
+from tests.platforms import needs
 
 
+@needs.special_files
 async def test_connections_reach_the_port_until_the_pod_is_forgotten() -> None:
     async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write((await reader.read()).upper())
@@ -50,6 +52,7 @@ with socket.create_connection((sys.argv[1], int(sys.argv[2]))) as client, contex
 """
 
 
+@needs.special_files
 async def test_only_this_process_is_served_and_only_for_a_while() -> None:
     async def dial(_: str, __: int) -> Streams:
         near, far = socket.socketpair()

@@ -12,6 +12,7 @@ from kube.cri import runtimes
 from kube.cri.host.finding import HostCheckResult
 from kube.cri.interface import RuntimeUnavailableError
 from kube.cri.runtimes import AUTO, RuntimeCheckResult, RuntimeChoice, choose_runtime
+from tests.platforms import needs
 
 
 @pytest.fixture
@@ -33,6 +34,7 @@ def test_the_command_and_the_configuration_offer_every_runtime():
     assert set(runtimes.NAMES) == set(cluster_config.RUNTIMES) == set(options.RUNTIMES)
 
 
+@needs.namespaces
 async def test_auto_takes_the_best_that_works_and_says_why(reasons, monkeypatch):
     assert await choose_runtime(AUTO) == RuntimeChoice("oci", "the best that works on this host")
     reasons["oci"] = "no crun"

@@ -7,7 +7,7 @@ from kube.controllers.names import LONG_NAMES
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS
 from tests.e2e.harness import REPOSITORY
 
-PAGE = (REPOSITORY / "docs/reference/compatibility.md").read_text()
+PAGE = (REPOSITORY / "docs/reference/compatibility.md").read_text(encoding="utf-8")
 OWN_CONTROLLERS = {"kwok", "kubelet-serving-approver", "local-path-provisioner", "podgroup-claims"}
 
 

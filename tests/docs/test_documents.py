@@ -44,7 +44,7 @@ class Block:
 
 
 def blocks(document: Path) -> Iterator[Block]:
-    text = document.read_text()
+    text = document.read_text(encoding="utf-8")
     for match in re.finditer(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         line = text.count("\n", 0, match.start()) + 2
         yield Block(document, line, match.group(1), match.group(2))
@@ -199,7 +199,7 @@ def test_commands(document: Path, tmp_path: Path) -> None:
                 server = command.removeprefix(".venv/bin/")
                 if MAKE_ONLY.match(command):
                     target = command.split()[1]
-                    assert f"\n{target}:" in (REPOSITORY / "Makefile").read_text(), command
+                    assert f"\n{target}:" in (REPOSITORY / "Makefile").read_text(encoding="utf-8"), command
                 elif re.match(r"(make|kube) up\b(?!.*--detach)", server):
                     assert running is None, "a document starts one cluster"
                     flags = [

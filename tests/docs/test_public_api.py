@@ -58,7 +58,7 @@ def test_the_public_signatures_are_the_recorded_ones() -> None:
 
 @pytest.mark.long
 def test_every_public_name_is_on_one_page_and_has_one_meaning() -> None:
-    text = "".join(page.read_text() for page in (REPOSITORY / "docs/reference/api").iterdir())
+    text = "".join(page.read_text(encoding="utf-8") for page in (REPOSITORY / "docs/reference/api").iterdir())
     paths = load_public_objects()
     shown = [path for pattern in re.findall(r"::: (\S+)", text) for path in fnmatch.filter(paths, pattern)]
     assert sorted(shown) == sorted(paths)
@@ -125,7 +125,9 @@ def is_public(module: str, name: str) -> bool:
 
 def test_docs_and_examples_import_only_public_names() -> None:
     programs = {block.name: block.text for block in SNIPPETS}
-    programs |= {str(path): path.read_text() for path in (REPOSITORY / "examples").rglob("*.py")}
+    programs |= {
+        str(path): path.read_text(encoding="utf-8") for path in (REPOSITORY / "examples").rglob("*.py")
+    }
     private = []
     for place, text in programs.items():
         for node in ast.walk(ast.parse(text)):

@@ -48,7 +48,7 @@ def kube(home: Path, *arguments: str) -> subprocess.Popen[str]:
         [sys.executable, "-m", "kube.cli.main", *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        text=True,
+        encoding="utf-8",
         cwd=home,
         env={**os.environ, **home_variables(home), "PYTHONPATH": str(REPOSITORY)},
     )

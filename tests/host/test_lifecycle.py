@@ -150,6 +150,7 @@ async def test_a_host_program_gets_sigterm_when_the_cluster_stops(tmp_path):
     async with Cluster(programs=[ImageRule(image="task", command=["sh", "-c", script, tmp_path])]) as cluster:
         await cluster.client.apply(build_pod("task"))
         await until((tmp_path / "started").exists, pause=0.01)
+        await cluster.client.wait_for("pod", "task", "Running")
     assert (tmp_path / "stopped").exists()
 
 

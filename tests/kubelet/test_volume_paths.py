@@ -7,6 +7,7 @@ import pytest
 from kube.api.types.core_v1 import HostPathVolumeSource, VolumeMount
 from kube.kubelet.volumes.plugins.host_path import ensure_host_path
 from kube.kubelet.volumes.sub_paths import resolve_sub_path
+from tests.platforms import needs
 
 
 @pytest.mark.parametrize("path", ["..", "../w", "a/../../w", "/etc"])
@@ -25,6 +26,7 @@ def test_sub_paths():
         resolve_sub_path(VolumeMount(name="v", sub_path_expr="$(B)/$(A)/$$(C)"), {"B": ""})
 
 
+@needs.file_modes
 async def test_only_a_new_file_of_the_node_gets_a_mode(tmp_path):
     async def run(*command: str) -> bytes:
         return subprocess.run(command, check=True, capture_output=True).stdout  # noqa: ASYNC221  # it is short

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster, ClusterConfig, Snapshot, SnapshotError
+from tests.platforms import needs
 
 FORMAT_1 = Path(__file__).with_name("format-1.snapshot")
 """Never write this file anew: it stands for the files that users have."""
@@ -21,6 +22,7 @@ async def test_a_file_of_format_1_starts_a_cluster():
         assert await copy.client.logs("done") == "hello\n"
 
 
+@needs.file_modes
 def test_only_its_owner_can_read_a_saved_file(tmp_path):
     file, snapshot = tmp_path / "shop", Snapshot.load(FORMAT_1)
     file.write_text("an earlier file")

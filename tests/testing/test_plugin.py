@@ -16,6 +16,7 @@ from lightkube.resources.core_v1 import Namespace as NamespaceResource
 from kube import Client, Cluster
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node
 from kube.testing import KubeServer, plugin, watchdog
+from tests.platforms import needs
 
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
@@ -37,6 +38,7 @@ async def test_without_a_marker_the_cluster_has_its_defaults(kube_cluster: Clust
     assert (await kube_cluster.client.get(Namespace, "default")).status.phase == "Active"
 
 
+@needs.lightkube
 def test_a_synchronous_client_reaches_the_cluster_of_the_session(kube_kubeconfig: Path) -> None:
     client = lightkube.Client(config=lightkube.KubeConfig.from_file(kube_kubeconfig))
     try:
@@ -54,6 +56,7 @@ def test_any_loop_reaches_the_cluster_of_the_session(kube_kubeconfig: Path) -> N
 
 
 @pytest.mark.kube_cluster(nodes=2, manifests=[SETTINGS])
+@needs.lightkube
 async def test_an_asynchronous_test_may_block_in_calls_to_kube_server(kube_server: KubeServer) -> None:
     client = lightkube.Client(config=lightkube.KubeConfig.from_env())
     try:

@@ -404,7 +404,7 @@ def _make_paths_absolute(entry: Tree, kind: str, folder: Path) -> Tree:
         **{name: resolve_path(entry[name]) for name in _PATH_FIELDS_BY_ENTRY_KIND[kind] if entry.get(name)},
     }
     plugin = entry.get("exec")
-    if kind == "user" and plugin and os.sep in (plugin.get("command") or ""):
+    if kind == "user" and plugin and {"/", os.sep} & set(plugin.get("command") or ""):
         entry["exec"] = {**plugin, "command": resolve_path(plugin["command"])}
     return entry
 

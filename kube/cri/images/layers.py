@@ -7,13 +7,15 @@ from asyncio import create_subprocess_exec, to_thread
 from asyncio.subprocess import PIPE
 from collections.abc import Iterable
 from pathlib import Path
-from typing import IO
+from typing import IO, Final
 
 from kube.base.process.child import communicate_or_kill
 from kube.cri.host.diagnosis import check_overlay_support
 from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS, diagnose_userns_error
 from kube.cri.images.documents import ImageError
 from kube.cri.images.folder import FILES, UNPACKED
+
+_HAS_NAMESPACES: Final = sys.platform == "linux"
 
 
 async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
@@ -72,6 +74,8 @@ def _build_python_module_command(name: str) -> tuple[str, ...]:
 
 async def _run_command(*command: str, stdin: IO[bytes] | None = None) -> bytes:
     """Runs a command and returns its stdout. On failure, raises ImageError with the last line of stderr."""
+    if not _HAS_NAMESPACES:
+        raise ImageError("unpacking an image needs Linux, like the real nodes that run it")
     # Without root, the subprocess needs a user namespace to handle files of any owner.
     prefix = ("unshare", *UNSHARE_USER_OPTIONS, "--") if sys.platform != "win32" and os.geteuid() else ()
     process = await create_subprocess_exec(*prefix, *command, stdin=stdin, stdout=PIPE, stderr=PIPE)

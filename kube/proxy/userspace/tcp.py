@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 import struct
+import sys
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import partial
@@ -102,6 +103,9 @@ class _Side(asyncio.Protocol):
                         socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER
                     )
             self.transport.abort()
+            if sys.platform == "win32" and isinstance(asyncio.get_running_loop(), asyncio.ProactorEventLoop):
+                # This loop shuts down a socket that is still open, which sends an EOF ahead of the reset.
+                self.transport.get_extra_info("socket")._sock.close()  # noqa: SLF001  # the wrapper has no close
 
 
 class ForwardedConnection:

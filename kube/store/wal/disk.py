@@ -239,7 +239,12 @@ else:
     if sys.platform == "darwin":
 
         def _fdatasync(descriptor: int) -> None:
-            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)  # fsync only reaches the drive's cache on macOS
+            try:
+                fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)  # fsync only reaches the drive's cache on macOS
+            except OSError as error:
+                if error.errno not in {errno.EINVAL, errno.ENOTSUP}:
+                    raise
+                os.fsync(descriptor)  # this file system offers nothing stronger
     else:
         _fdatasync = os.fdatasync
 

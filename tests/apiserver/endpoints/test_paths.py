@@ -1,6 +1,7 @@
 """Discovery, health, version, metrics and the index."""
 
 import asyncio
+import sys
 
 import pytest
 
@@ -131,7 +132,8 @@ async def test_health(api, broken):
     measured = (await api.get("/metrics/slis")).text
     assert 'kubernetes_healthcheck{name="etcd",type="readyz"} 0' in measured
     assert 'kubernetes_healthchecks_total{name="etcd",status="success",type="readyz"} 2' in measured
-    assert "process_start_time_seconds" in measured
+    if sys.platform == "linux":  # it comes from /proc
+        assert "process_start_time_seconds" in measured
     excluded = await api.get("/readyz?verbose&exclude=etcd&exclude=nope")
     assert (excluded.status, "[+]etcd excluded: ok\n" in excluded.text) == (200, True)
     assert 'warn: some health checks cannot be excluded: no matches for "nope"\n' in excluded.text

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from kube.cli.flags.text import HOST, TEXT
 from kube.cli.main import kube
+from tests.platforms import needs
 
 REPOSITORY = Path(__file__).parents[3]
 
@@ -55,6 +56,7 @@ def test_every_text_of_every_command_is_checked() -> None:
         pytest.param([b"up", b"--store", b"etcd://a\xff"], id="up"),
     ],
 )
+@needs.byte_strings
 def test_text_that_is_not_utf_8_is_refused_in_one_line(arguments: list[bytes], tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "kube.cli.main", *arguments],

@@ -14,6 +14,7 @@ from kube.client.errors import ConfigNotFoundError, ContextNotFoundError, Kubeco
 from kube.client.kubeconfig import in_cluster, kubeconfig
 from kube.client.kubeconfig.connection import Connection, ExecConfig, ExecEnv
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
+from tests.platforms import needs
 
 FULL = """
 apiVersion: v1
@@ -146,6 +147,7 @@ def test_a_file_is_read_however_it_was_saved(full, data):
     assert kubeconfig.load(full) == expected
 
 
+@needs.symlinks
 def test_paths_are_relative_to_where_the_file_is_named(full, tmp_path):
     """Like kubectl: after a link to a folder, ".." is the folder that contains the link."""
     (tmp_path / "deep" / "er").mkdir(parents=True)
@@ -257,7 +259,7 @@ def test_a_file_that_is_named_must_exist(tmp_path):
             entry("http://c", **{"client-certificate": "/none", "client-key": "/none"}),
             None,
             KubeconfigError,
-            "unable to read client-cert /none for u due to No such file",
+            "unable to read client-cert (/|.:.)none for u due to No such file",
         ),
         (
             entry("http://c", **{"as-groups": ["g"]}),
@@ -322,7 +324,7 @@ def test_a_file_that_is_named_must_exist(tmp_path):
 )
 def test_what_cannot_be_used_is_said(tmp_path, text, context, error, message):
     path = tmp_path / "config"
-    path.write_text(text)
+    path.write_text(text, encoding="utf-8")
     with pytest.raises(error, match=message):
         kubeconfig.load(path).connection(context)
 
@@ -363,7 +365,7 @@ def test_what_cannot_be_used_is_said(tmp_path, text, context, error, message):
 )
 def test_what_is_no_kubeconfig_is_said_in_one_line(tmp_path, text, message):
     path = tmp_path / "config"
-    path.write_text(text)
+    path.write_text(text, encoding="utf-8")
     with pytest.raises(KubeconfigError, match=r"error loading config file .*config: ") as malformed:
         kubeconfig.load(path)
     assert message in str(malformed.value)
@@ -432,6 +434,7 @@ def test_merging_may_leave_the_current_context(full, tmp_path):
     assert kubeconfig.load(tmp_path / "fresh").current_context == "kube"
 
 
+@needs.symlinks
 def test_a_link_stays_a_link(full, tmp_path):
     link = tmp_path / "link"
     link.symlink_to(full)
@@ -455,7 +458,9 @@ def test_a_file_that_someone_else_is_changing_is_left_alone(full, monkeypatch):
 def test_a_path_that_cannot_be_written_leaves_nothing_behind(tmp_path):
     blocker = tmp_path / "file"
     blocker.write_text("")
-    with pytest.raises(KubeconfigError, match=r"cannot write .*: (Not a directory|File exists)"):
+    with pytest.raises(
+        KubeconfigError, match=r"cannot write .*: (Not a directory|File exists|.*already exists)"
+    ):
         kubeconfig.write(blocker / "config", made())
     (tmp_path / "folder").mkdir()
     with pytest.raises(KubeconfigError, match=r"cannot write .*: Is a directory"):

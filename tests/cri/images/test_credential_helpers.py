@@ -7,6 +7,7 @@ import pytest
 from kube.cri.images.credential_helpers import query_credential_helper
 from kube.cri.images.keyring import KeyringError, credentials_from_config_file, find_credential_helper
 from kube.cri.interface import AuthConfig
+from tests.platforms import needs
 
 CONFIG = json.dumps({"auths": {"quay.io": {}}, "credsStore": "desktop", "credHelpers": {"gcr.io": "gcloud"}})
 
@@ -46,10 +47,12 @@ def test_a_registrys_own_helper_comes_before_the_store(repository, expected):
         ("echo credentials not found in native keychain; exit 1", ()),
     ],
 )
+@needs.shell
 def test_a_helper_answers_with_a_password_a_token_or_nothing(ask, script, expected):
     assert ask(script) == expected
 
 
+@needs.shell
 def test_the_failures_of_a_helper_name_it(ask):
     with pytest.raises(KeyringError, match=r"docker-credential-test has failed for quay\.io: locked"):
         ask("echo locked; exit 1")

@@ -11,6 +11,7 @@ from kube.cri.images.keyring import credentials_from_secrets
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from tests.cri.images.building import Built, digest, entry, folder, layer, push, push_index
+from tests.platforms import needs
 
 BASE = layer(folder("bin"), entry("bin/app", os.urandom(300_000), mode=0o755))
 SETTINGS = layer(folder("etc"), entry("etc/app.conf", b"one"))
@@ -177,6 +178,7 @@ INDEX_OF_AN_EARLIER_RELEASE = """[{"id":"sha256:ID","config":{"entrypoint":[],"c
 "layers":["LAYER","top-ID"],"size":2048444,"repo_tags":["localhost/app:1"],"repo_digests":[]}]"""
 
 
+@needs.namespaces
 async def test_a_store_of_an_earlier_release_opens_and_lends_its_layers_to_new_images(front, tmp_path):
     image, base = "3" * 64, digest(BASE).partition(":")[2]
     unpacked = {

@@ -19,7 +19,7 @@ MINUTE = 60 * 10**9
 @pytest.fixture
 async def unpacked(tmp_path):
     """A function that unpacks the entries of a layer, and returns the folder with their files."""
-    if os.geteuid():
+    if os.name == "nt" or os.geteuid():
         refuse("only root may give files to other users")
     made = []
 

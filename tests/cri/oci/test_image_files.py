@@ -5,6 +5,7 @@ import os
 import pytest
 
 from kube.cri.oci.image_files import read_text
+from tests.platforms import needs
 
 
 @pytest.fixture
@@ -28,16 +29,19 @@ def root(tmp_path):
         ("etc/passwd/below", ""),
     ],
 )
+@needs.namespaces
 def test_a_link_never_leads_out_of_the_root(root, target, text):
     (root / "link").symlink_to(target.format(outside=root.parent))
     assert read_text(root, "/link") == text
 
 
+@needs.namespaces
 def test_a_pipe_is_not_read(root):
     os.mkfifo(root / "pipe")
     assert read_text(root, "/pipe") == ""
 
 
+@needs.namespaces
 def test_a_loop_of_links_is_refused(root):
     (root / "link").symlink_to("/link")
     with pytest.raises(OSError, match="Too many levels of symbolic links"):

@@ -8,6 +8,7 @@ from kube.cri.interface import ContainerConfig, Device, RuntimeServiceError
 from kube.cri.linux import LinuxContainerConfig, LinuxContainerSecurityContext, ProfileType, SecurityProfile
 from kube.cri.oci.devices import container_devices
 from kube.cri.oci.profiles import apparmor_profile, resolve_seccomp_profile
+from tests.platforms import needs
 
 DEFAULT, UNCONFINED, LOCALHOST = (
     ProfileType.RUNTIME_DEFAULT,
@@ -21,6 +22,7 @@ def config(*devices, **context):
     return ContainerConfig("c", "i", "i", devices=devices, linux=linux)
 
 
+@needs.special_files
 def test_a_device_has_its_path_in_the_container_and_the_access_to_it():
     ((device, access),) = container_devices(config(Device("/dev/nothing", "/dev/null", "r")))
     assert (device["path"], device["type"], device["major"], device["minor"]) == ("/dev/nothing", "c", 1, 3)
@@ -30,11 +32,13 @@ def test_a_device_has_its_path_in_the_container_and_the_access_to_it():
 @pytest.mark.parametrize(
     ("path", "why"), [("/dev/absent", "no such file or directory"), ("/etc/passwd", "not a device node")]
 )
+@needs.special_files
 def test_what_is_no_device_is_refused(path, why):
     with pytest.raises(RuntimeServiceError, match=f'^lookup device "{path}": {why}$'):
         container_devices(config(Device("/dev/x", path)))
 
 
+@needs.namespaces
 def test_privileged_containers_have_all_devices():
     paths = {device["path"] for device, _ in container_devices(config(privileged=True))}
     assert {"/dev/null", "/dev/random"} <= paths

@@ -21,6 +21,7 @@ from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.kubelet.volumes import manager as volume_manager
 from kube.sdk.programs.program import PodProgram
 from tests.e2e.harness import READY
+from tests.platforms import needs
 from tests.store.servers import free_port
 
 POD = """
@@ -56,6 +57,7 @@ async def log(cluster: Cluster, *, previous: bool = False) -> str:
     return b"".join([piece async for piece in follow(cluster, previous=previous)]).decode()
 
 
+@needs.shell
 @pytest.mark.kube_cluster(listen=("127.0.0.1", 0), programs=[SHELL])
 async def test_the_output_and_the_exit_code_are_the_containers(kube_cluster: Cluster):
     await run(kube_cluster, ['echo "$TEAM $EXTRA $LD_PRELOAD."; cat "$KUBECONFIG"; exit 3'])
@@ -68,6 +70,7 @@ async def test_the_output_and_the_exit_code_are_the_containers(kube_cluster: Clu
     assert json.loads(kubeconfig)["clusters"][0]["cluster"]["server"] == kube_cluster.url
 
 
+@needs.shell
 @pytest.mark.kube_cluster(programs=[SHELL])
 async def test_the_restart_policy_holds(kube_cluster: Cluster):
     await run(kube_cluster, ["echo run; exit 1"], policy="OnFailure")
@@ -77,6 +80,7 @@ async def test_the_restart_policy_holds(kube_cluster: Cluster):
     assert await log(kube_cluster, previous=True) == "run\n"
 
 
+@needs.shell
 @pytest.mark.kube_cluster(programs=[SHELL])
 async def test_a_program_ends_with_its_pod(kube_cluster: Cluster):
     await run(kube_cluster, ["trap 'echo bye; exit' TERM; echo $$$$; while :; do sleep 0.05; done"])
@@ -90,6 +94,7 @@ async def test_a_program_ends_with_its_pod(kube_cluster: Cluster):
         os.kill(number, 0)
 
 
+@needs.shell
 @pytest.mark.kube_cluster(listen=("127.0.0.1", 0), programs=[SHELL])
 async def test_the_service_account_is_where_clients_look(kube_cluster: Cluster):
     await run(kube_cluster, [f"cat {ACCOUNT_PATH}/namespace; grep -c BEGIN {ACCOUNT_PATH}/ca.crt"])
@@ -98,6 +103,7 @@ async def test_the_service_account_is_where_clients_look(kube_cluster: Cluster):
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="shell", command=[sys.executable, "-c"])])
+@needs.proc
 async def test_only_ports_of_the_program_are_forwarded(kube_cluster: Cluster):
     """Otherwise users of the cluster could reach all local services of the host."""
     with socket.create_server(("127.0.0.1", 0)) as other:
@@ -113,6 +119,7 @@ async def test_only_ports_of_the_program_are_forwarded(kube_cluster: Cluster):
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="shell", command=[sys.executable, "-c"])])
+@needs.proc
 async def test_a_port_that_opens_late_makes_the_pod_ready_late(kube_cluster: Cluster):
     port = free_port()
     script = f"import socket, time; time.sleep(1); s = socket.create_server(('', {port})); time.sleep(60)"
@@ -206,6 +213,7 @@ def test_programs_end_when_the_cluster_is_killed(tmp_path: Path):
         time.sleep(0.05)
 
 
+@needs.shell
 @pytest.mark.kube_cluster(programs=[SHELL])
 async def test_files_follow_their_objects(kube_cluster: Cluster):
     """Operators that make their own certificates write them into a Secret and wait for the files."""
@@ -234,6 +242,7 @@ spec:
     await output.aclose()
 
 
+@needs.shell
 @pytest.mark.kube_cluster(programs=[SHELL])
 async def test_a_token_is_replaced_before_it_expires(kube_cluster: Cluster, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(volume_manager, "TOKEN_RENEWAL_FRACTION", 0.0003)  # a second of an hour

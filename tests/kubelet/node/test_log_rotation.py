@@ -40,7 +40,7 @@ async def test_old_files_are_compressed_and_the_oldest_removed(tmp_path: Path) -
     rotation = LogRotator(state, host, max_size=10)
     for number in range(8):
         now += 1
-        log.write_text(f"line number {number}\n")
+        log.write_text(f"line number {number}\n", newline="\n")
         await rotation.rotate()
     log.write_text("short")
     await rotation.rotate()

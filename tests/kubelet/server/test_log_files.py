@@ -1,8 +1,10 @@
 """The files that a kubelet shows below /logs/."""
 
 from kube.kubelet.server.log_files import read_log_path
+from tests.platforms import needs
 
 
+@needs.any_file_name
 def test_folders_are_pages_of_links_and_files_are_text(tmp_path):
     root = tmp_path / "logs"
     (root / "default_<a b>_1").mkdir(parents=True)

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from kube.kubelet.volumes.atomic_writer import FileProjection, Files, write_files
+from tests.platforms import needs
 
 NOW = 1_700_000_000.0
 
@@ -24,6 +25,7 @@ def shown(target: Path) -> dict[str, str]:
     }
 
 
+@needs.symlink_swaps
 def test_one_link_replaces_all_files(tmp_path: Path) -> None:
     assert write_files(tmp_path, files(a="1", sub_b="2"), NOW)
     assert shown(tmp_path) == {"a": "1", "sub/b": "2"}
@@ -36,6 +38,7 @@ def test_one_link_replaces_all_files(tmp_path: Path) -> None:
     assert (tmp_path / "a").stat().st_mode & 0o777 == 0o640
 
 
+@needs.symlink_swaps
 def test_paths_are_cleaned_and_missing_links_are_made(tmp_path: Path) -> None:
     wanted = {"./a": FileProjection(b"1", 0o644), "b//c/": FileProjection(b"2", 0o644)}
     assert write_files(tmp_path, wanted, NOW)
@@ -44,6 +47,7 @@ def test_paths_are_cleaned_and_missing_links_are_made(tmp_path: Path) -> None:
     assert shown(tmp_path) == {"a": "1", "b/c": "2"}
 
 
+@needs.symlink_swaps
 def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
     with pytest.raises(FileExistsError):
         write_files(tmp_path, files(a="1", a_b="2"), NOW)

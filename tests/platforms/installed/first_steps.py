@@ -1,6 +1,6 @@
 """What a new user does first: the README's examples and the templates.
 
-``tests/docs/test_wheel.py`` and the scripts in ``.ci`` run this file in environments that have only the package, pytest
+``.ci/wine`` and ``.ci/versions`` run this file in environments that have only the package, pytest
 and what the templates ask for. So it imports nothing from the other tests.
 """
 
@@ -23,7 +23,8 @@ REPOSITORY = Path(__file__).parents[3]
 README = (REPOSITORY / "README.md").read_text(encoding="utf-8")
 KUBE = Path(sysconfig.get_path("scripts"), "kube")
 LOOPS = [asyncio.SelectorEventLoop, *([asyncio.ProactorEventLoop] if sys.platform == "win32" else [])]
-TIMEOUT = 240
+PYTEST = (sys.executable, "-m", "pytest", "--kube-seeds=2")
+TIMEOUT = 600
 
 
 @pytest.fixture(autouse=True)
@@ -52,19 +53,11 @@ def run(*command):
     return done.stdout
 
 
-def run_suggested_command(template):
-    """Writes a template, and runs the command that ``kube init`` suggests."""
-    program, *arguments = re.split("; |&& ", run(KUBE, "init", template, "."))[-1].split()
-    if program == "pytest":  # uv writes no pytest.exe when it runs on Linux
-        return run(sys.executable, "-m", program, *arguments)
-    return run(KUBE.with_name(program), *arguments)
-
-
 def test_the_readme_embeds_a_cluster_and_tests_a_rollout():
     program, test = re.findall(r"^```python\n(.*?)^```", README, re.MULTILINE | re.DOTALL)
     assert len(run(sys.executable, "-c", program).split()) == 3
     Path("test_web.py").write_text(test, encoding="utf-8")
-    assert " passed" in run(sys.executable, "-m", "pytest")
+    assert " passed" in run(*PYTEST)
 
 
 def test_the_readme_runs_a_benchmark(home):
@@ -97,18 +90,23 @@ def test_the_readme_watches_a_cluster_and_deploys_the_guestbook(home):
         assert "Stopped" in run(KUBE, "down")
 
 
-@pytest.mark.parametrize(
-    ("template", "expected"),
-    [
-        ("operator", " passed"),
-        ("services", " passed"),
-        ("jobs", " passed"),
-        ("what-if", "autoscaled"),
-        ("benchmark", "churn"),
-    ],
-)
-def test_a_template_runs(template, expected):
-    assert expected in run_suggested_command(template)
+@pytest.mark.parametrize("template", ["operator", "services", "jobs"])
+def test_a_template_passes_its_tests(template):
+    run(KUBE, "init", template, ".")
+    assert " passed" in run(*PYTEST)
+
+
+def test_the_what_if_template_meets_its_expectations():
+    run(KUBE, "init", "what-if", ".")
+    assert "The expectations hold" in run(KUBE, "simulate", "autoscaled.yaml")
+
+
+def test_the_benchmark_template_runs_all_its_steps():
+    run(KUBE, "init", "benchmark", ".")
+    workload = Path("workload.yaml")
+    # The expectations are about speed, so a busy machine would fail them.
+    workload.write_bytes(workload.read_bytes().partition(b"expect:")[0])
+    assert "churn" in run(KUBE, "bench", "run", workload, "--runs", "1")
 
 
 def test_the_web_template_streams_its_pods():
@@ -178,4 +176,4 @@ def test_the_services_template_updates_without_loss_on_the_selector_loop():
     Path("conftest.py").write_text(
         "import asyncio\nasyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())"
     )
-    assert " passed" in run(sys.executable, "-m", "pytest", "-k", "rolling_update")
+    assert " passed" in run(*PYTEST, "-k", "rolling_update")

@@ -9,6 +9,10 @@ OWN_PACKAGES = {"benchmarks", "examples", "kube", "tests"}
 
 
 class System(ModuleType):
+    def __new__(cls, *arguments):
+        """importlib creates each module by calling the type of ``sys``."""
+        return ModuleType(*arguments)
+
     @property
     def platform(self):
         """Libraries get the true answer, or they would load the frameworks of macOS."""

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
+from tests.platforms import needs
 
 
 def test_a_file_is_written_read_and_cut(tmp_path: Path) -> None:
@@ -51,6 +52,7 @@ def test_names_are_listed_renamed_and_removed(tmp_path: Path) -> None:
     assert disk.list() == ("a",)
 
 
+@needs.file_modes
 def test_only_the_owner_can_read_the_files(tmp_path: Path) -> None:
     disk = OsDisk(tmp_path / "d")
     disk.create("a").close()
@@ -80,7 +82,7 @@ def test_a_lock_ends_with_its_process(tmp_path: Path) -> None:
         "OsDisk(Path(sys.argv[1])).lock(); os.kill(os.getpid(), 9)"
     )
     killed = subprocess.run([sys.executable, "-c", script, str(tmp_path)], check=False)
-    assert killed.returncode == -9
+    assert killed.returncode == (9 if sys.platform == "win32" else -9)
     OsDisk(tmp_path).lock()
 
 
