@@ -76,8 +76,10 @@ class RestartCleanup:
         await self._correct_endpoints({each.metadata.uid for each in lost})
         dropped = previous.difference(starting, fake)
         await self._retire_nodes([each for each in nodes if each.metadata.name in dropped])
+        # A cluster that is only opened to be read must keep its pods.
+        evicted = dropped if starting and "nodelifecycle" in self._controllers else ()
         await self._write_each(
-            [each.metadata for each in lost if each.spec.node_name in dropped and _is_replaceable(each)],
+            [each.metadata for each in lost if each.spec.node_name in evicted and _is_replaceable(each)],
             lambda meta: self._client.delete(
                 Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0
             ),
@@ -155,7 +157,7 @@ class RestartCleanup:
     async def _retire_nodes(self, nodes: Sequence[Node]) -> None:
         if newly_gone := [each.metadata.name for each in nodes if is_node_ready(each)]:
             get_logger(USER).warning(
-                "nodes of the previous run are no longer configured, so their workloads move to other nodes: "
+                "nodes of the previous run are no longer configured, so their pods can't run there: "
                 "add them again, or delete their Node objects",
                 count=len(newly_gone),
                 names=", ".join(newly_gone[:10]),
