@@ -65,8 +65,11 @@ class JqProcess:
         process, self._process = self._process, None
         if process is not None:
             # Closing stdin fails if the subprocess left a request unread.
-            with suppress(BrokenPipeError), process:
+            with suppress(OSError), process:
                 process.kill()
+                # On Windows, a venv's python.exe is a launcher. Its child survives an early kill, but ends at EOF.
+                assert process.stdin is not None
+                process.stdin.close()
 
 
 def _start_subprocess() -> Popen[bytes]:
@@ -90,7 +93,7 @@ def _query_jq_subprocess(process: Popen[bytes], question: bytes, *, is_new: bool
         process.stdin.write(question)
         process.stdin.flush()
         return process.stdout.readline()
-    except BrokenPipeError:
+    except (OSError, ValueError):  # the pipe is broken, or closed
         return b""
     finally:
         limit.cancel()

@@ -194,6 +194,7 @@ class ConnectionAcceptor:
                 )
                 await asyncio.sleep(_ACCEPT_RETRY_SECONDS)
                 continue
+            listener.accepted[connected] = None  # Windows' default loop doesn't call the socket's accept
             # asyncio does this only where Python detects a socket's protocol, which is on Linux.
             with suppress(OSError):  # a Unix socket
                 connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

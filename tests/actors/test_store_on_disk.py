@@ -31,6 +31,7 @@ from kube.store.wal.log import WalOptions
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import InlineIoExecutor
+from tests.platforms import needs
 from tests.store.waiting import until
 from tests.store.wal.conftest import MemoryDisk
 
@@ -127,6 +128,7 @@ async def test_snapshots_go_to_disk_while_clients_write_and_the_log_is_cut(tmp_p
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
+@needs.deleting_open_files
 async def test_a_directory_that_is_removed_ends_the_store_with_one_line(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, replicas: int
 ) -> None:

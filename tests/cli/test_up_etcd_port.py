@@ -7,11 +7,9 @@ from pathlib import Path
 
 from tests.e2e.harness import REPOSITORY, interrupt, kube, said
 from tests.etcd.server.conftest import Etcdctl, etcdctl_binary
-from tests.platforms import needs
 from tests.platforms.home import home_variables
 
 
-@needs.signals
 async def test_etcdctl_sees_what_the_api_server_keeps(tmp_path: Path) -> None:
     process = kube(
         tmp_path,

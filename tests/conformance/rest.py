@@ -51,9 +51,10 @@ class Rest:
         self.context = ssl.create_default_context(cadata=authority)
         self.identity = {"Authorization": f"Bearer {token}"} if token else {}
         if not token:
-            with tempfile.NamedTemporaryFile() as pair:
-                for key in ("client-certificate-data", "client-key-data"):
-                    pair.write(base64.b64decode(user[key]))
+            with tempfile.TemporaryDirectory() as folder, Path(folder, "pair").open("wb") as pair:
+                pair.writelines(
+                    base64.b64decode(user[key]) for key in ("client-certificate-data", "client-key-data")
+                )
                 pair.flush()
                 self.context.load_cert_chain(pair.name)
         self.connection = self._connect()

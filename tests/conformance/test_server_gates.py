@@ -51,7 +51,7 @@ class Server(NamedTuple):
         key = ec.generate_private_key(ec.SECP256R1())
         request = parse_certificate_request(certificate_request(key, name, *uids))
         client = Rest(self.rest.kubeconfig)
-        with tempfile.NamedTemporaryFile() as pair:
+        with tempfile.TemporaryDirectory() as folder, Path(folder, "pair").open("wb") as pair:
             pair.write(self.ca.sign(request, ["client auth"], 3600, time.time()))
             pair.write(
                 key.private_bytes(

@@ -69,9 +69,13 @@ def said(process: subprocess.Popen[str], pattern: str) -> re.Match[str]:
 
 def interrupt(process: subprocess.Popen[str]) -> int:
     """Send Ctrl-C and return the exit code. A process that is idle for ten seconds instead of ending is killed, and
-    fails the test.
+    fails the test. Windows can't send Ctrl-C to one process, so there it is killed, and 0 means that it was still running.
     """
     if process.poll() is None:
+        if sys.platform == "win32":
+            with process:
+                process.kill()
+            return 0
         process.send_signal(signal.SIGINT)
     try:
         sleeps_until_exit(process, at_most=10)

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.harness import Running
+from tests.platforms import needs
 from tests.store.waiting import open_descriptors, until
 
 NAMESPACE = "default"
@@ -138,6 +139,7 @@ async def test_kr8s(cluster: Running) -> None:
     await api._session.aclose()  # kr8s does not close its connections
 
 
+@needs.lightkube
 async def test_lightkube(cluster: Running) -> None:
     lightkube = pytest.importorskip("lightkube")
     from lightkube.models.meta_v1 import ObjectMeta

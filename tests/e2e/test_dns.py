@@ -4,10 +4,12 @@ import dns.asyncquery
 import dns.message
 
 from tests.e2e.test_components import api_server, interrupted, kube, said
+from tests.platforms import needs
 
 __all__ = ["api_server"]
 
 
+@needs.signals
 async def test_kube_dns_serves_the_names_of_any_cluster(api_server, tmp_path):
     options = ("--kubeconfig", str(api_server), "--port", "0", "--upstream", "127.0.0.1")
     process = kube(tmp_path, "dns", *options)

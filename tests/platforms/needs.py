@@ -1,5 +1,6 @@
 """Markers that skip a test where the system lacks a facility."""
 
+import os
 import socket
 import sys
 import tempfile
@@ -25,11 +26,16 @@ proc = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /proc"
 namespaces = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has namespaces")
 symlinks = pytest.mark.skipif(not _can_create_symlinks(), reason="this user may not create symlinks")
 unix_sockets = pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="this Python has no Unix sockets")
+large_gather_writes = pytest.mark.skipif(
+    sys.platform == "win32" and "WINEPREFIX" in os.environ,
+    reason="Wine's WSASend refuses as many buffers as grpcio passes",
+)
 byte_strings = _not_on_windows("arguments and file names that are not Unicode")
 file_modes = _not_on_windows("POSIX file modes and owners")
 lightkube = _not_on_windows("way to reopen the temporary file in which lightkube keeps a certificate")
 symlink_swaps = _not_on_windows("atomic replacement of a symlink to a directory")
 any_file_name = _not_on_windows("file names with characters such as < and :")
+deleting_open_files = _not_on_windows("way to delete an open file")
 shell = _not_on_windows("POSIX shell and utilities")
 signals = _not_on_windows("POSIX signals")
 special_files = _not_on_windows("FIFOs and no /dev")

@@ -84,7 +84,7 @@ def _read_process_seconds(pid: int) -> float:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     except OSError:
         return 0.0
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+    return sum(map(int, fields[11:15])) / float(os.sysconf("SC_CLK_TCK"))
 
 
 def _read_seconds() -> tuple[float, float] | None:

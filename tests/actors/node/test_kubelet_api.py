@@ -22,6 +22,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.status import build_initial_node
 from kube.kubelet.server.streams import KubeletServer
+from tests.platforms import needs
 
 USERS = {"root": UserInfo(username="root", groups=("system:masters",)), "jane": UserInfo(username="jane")}
 SCRIPT = "$ hostname\nweb-0\n"
@@ -83,6 +84,7 @@ async def test_the_api_server_passes_requests_on(kube_cluster: Cluster, node: st
     assert b"\x01web-0\n" in said
 
 
+@needs.special_files
 async def test_the_proxy_reaches_the_ports_of_far_pods(
     kube_cluster: Cluster, node: str, monkeypatch: pytest.MonkeyPatch
 ):

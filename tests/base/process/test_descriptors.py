@@ -13,7 +13,7 @@ from kube.base.process.descriptors import (
     raise_open_file_limit,
 )
 
-pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
+pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no setrlimit")
 
 
 def test_a_process_takes_what_it_may_have():

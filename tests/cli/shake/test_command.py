@@ -19,8 +19,7 @@ from kube.base.process.pids import unique_process_id
 from kube.cli.main import kube
 from kube.testing import ShakeSetupError, shake
 from tests.e2e.harness import REPOSITORY
-
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+from tests.platforms import needs
 
 CARELESS = """
 import base64, http.client, json, os, re, signal, ssl
@@ -94,6 +93,7 @@ def wait_until_gone(pids: Path) -> None:
 OPERATOR = ("sh", "-c", f"echo $$ >> pids; exec {shlex.quote(sys.executable)} -IS careless.py")
 
 
+@needs.proc
 @pytest.mark.long
 def test_a_finding_and_its_replay(tmp_path: Path) -> None:
     with running(tmp_path, "--test", DAEMON, "--only", KILL, "-o", "json", "--", *OPERATOR) as process:
@@ -140,6 +140,7 @@ signal.pause()
 )
 
 
+@needs.proc
 @pytest.mark.long
 def test_streaming_lists_are_turned_off_for_stale_trials(tmp_path: Path) -> None:
     (tmp_path / "streaming.py").write_text(STREAMING)
@@ -158,6 +159,7 @@ def test_streaming_lists_are_turned_off_for_stale_trials(tmp_path: Path) -> None
     )
 
 
+@needs.proc
 @pytest.mark.long
 def test_the_plan_is_listed(tmp_path: Path) -> None:
     with running(tmp_path, "--test", "true", "--only", "kill", "--list", "--", *OPERATOR) as process:
@@ -166,6 +168,7 @@ def test_the_plan_is_listed(tmp_path: Path) -> None:
     assert "4 by --only" in errors
 
 
+@needs.proc
 @pytest.mark.long
 def test_an_accepted_finding_does_not_fail(tmp_path: Path) -> None:
     flags = ("--test=true", "--only", KILL, "--known=known.json", "--accept", "--junit=junit.xml")
@@ -176,6 +179,7 @@ def test_an_accepted_finding_does_not_fail(tmp_path: Path) -> None:
     assert ET.parse(tmp_path / "junit.xml").getroot().get("skipped") == "1"
 
 
+@needs.proc
 @pytest.mark.long
 def test_ctrl_c_ends_a_test_that_hangs(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "started")
@@ -186,6 +190,7 @@ def test_ctrl_c_ends_a_test_that_hangs(tmp_path: Path) -> None:
         assert (process.returncode, output.splitlines()[0], errors) == (130, "Interrupted.", "")
 
 
+@needs.proc
 @pytest.mark.long
 def test_a_log_gets_progress_while_the_first_run_is_still_going(tmp_path: Path) -> None:
     (tmp_path / "pids").touch()
@@ -197,6 +202,7 @@ def test_a_log_gets_progress_while_the_first_run_is_still_going(tmp_path: Path) 
     assert said.startswith("After 1 s, 0 of ")
 
 
+@needs.proc
 @pytest.mark.long
 def test_a_panic_is_printed_while_the_first_run_is_still_going(tmp_path: Path) -> None:
     operator = (*OPERATOR[:2], f"echo 'Observed a panic in reconciler: nil map'; {OPERATOR[2]}")
@@ -209,6 +215,7 @@ def test_a_panic_is_printed_while_the_first_run_is_still_going(tmp_path: Path) -
     assert "--replay baseline:panic" in output
 
 
+@needs.proc
 @pytest.mark.long
 def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
     with running(
@@ -221,6 +228,7 @@ def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
         assert process.returncode == 2
 
 
+@needs.proc
 @pytest.mark.long
 def test_a_program_that_does_not_exist() -> None:
     with pytest.raises(ShakeSetupError, match="cannot start no-such-operator: No such file"):

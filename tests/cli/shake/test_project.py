@@ -16,9 +16,10 @@ from kube.shake import manifests
 from kube.testing import ShakeSetupError, shake
 from tests.cli.shake.test_command import running
 from tests.e2e.harness import first_kubectl, missing
+from tests.platforms import needs
 from tests.shake.planted import CRD
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+pytestmark = needs.shell
 
 MANAGER = """
 import base64, http.client, http.server, json, os, socket, ssl, sys, threading
@@ -193,6 +194,7 @@ def test_a_project_gets_four_nodes_unless_the_user_chooses(
     assert (flags["nodes"], "--nodes 4" in capsys.readouterr().err) == (nodes, nodes == 4)
 
 
+@needs.proc
 @pytest.mark.long
 def test_one_command_shakes_a_kubebuilder_project(project: Path) -> None:
     only = ("--only=change", "--only=kill:create *")
@@ -209,6 +211,7 @@ def test_one_command_shakes_a_kubebuilder_project(project: Path) -> None:
     assert result["leftOut"]["with changes that are refused"] == 1  # the webhook allows no site without pages
 
 
+@needs.proc
 @pytest.mark.long
 def test_a_request_that_rbac_refuses_is_a_finding(project: Path) -> None:
     write(project, {"config/default/all.yaml": INSTALLATION.replace("verbs: [create]", "verbs: [get]")})

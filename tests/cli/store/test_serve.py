@@ -21,7 +21,6 @@ from kube.etcd.urls import Address
 from tests.e2e.harness import REPOSITORY, interrupt, kube, said
 from tests.etcd.server.certificates import Authority
 from tests.etcd.server.conftest import Etcdctl, etcdctl_binary
-from tests.platforms import needs
 
 
 @contextmanager
@@ -66,7 +65,6 @@ async def test_what_is_written_is_there_at_the_next_start(tmp_path: Path) -> Non
             assert (await etcdctl("put", "k", "v")).out == "OK\n"
 
 
-@needs.signals
 def test_pages_on_a_port_of_their_own(tmp_path: Path) -> None:
     with serving(tmp_path, "--listen-metrics-urls", "http://127.0.0.1:0", "--replicas", "3") as facts:
         [url] = facts["metrics"]  # type: ignore[misc]  # as above

@@ -10,6 +10,7 @@ import pytest
 from kube.etcd.protobuf import messages
 from kube.etcd.server.server import EtcdServerConfig
 from tests.etcd.server.conftest import Caller, Serve, Serving, Watching
+from tests.platforms import needs
 
 Refused = Callable[[Any], Awaitable[tuple[str, str]]]
 COMPACTED = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
@@ -238,6 +239,7 @@ async def test_without_a_leader_calls_that_require_one_are_refused(serve: Serve,
         assert health.status == messages.HealthCheckResponse.NOT_SERVING
 
 
+@needs.large_gather_writes
 async def test_too_many_streams_are_refused_or_wait(serving: Serving, caller: Caller) -> None:
     """The limit is in the connection's settings. A client that respects it queues its calls, and none
     fails.

@@ -86,7 +86,7 @@ def test_a_lock_ends_with_its_process(tmp_path: Path) -> None:
     OsDisk(tmp_path).lock()
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="it has no limits of that kind")
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no setrlimit")
 def test_a_write_that_does_not_fit_fails_and_changes_nothing(tmp_path: Path) -> None:
     import resource
 

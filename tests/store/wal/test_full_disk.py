@@ -100,7 +100,7 @@ def check(path: Path, limit: int, ballast: Path, writers: int = 1) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no setrlimit")
 def test_files_that_may_not_grow(tmp_path: Path) -> None:
     check(tmp_path / "data", 6_000_000, tmp_path / "none")
 
