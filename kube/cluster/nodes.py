@@ -115,7 +115,7 @@ class ClusterNodes:
 
     async def recover_program_files(self) -> None:
         if self._config.programs and self._config.nodes_dir is not None:
-            self.programs.recover(self._config.nodes_dir, await self._list_with_retry(Pod))
+            self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
         from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler

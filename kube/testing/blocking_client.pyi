@@ -426,6 +426,6 @@ class BlockingClient(BlockingProxy):
         send_initial_events: bool | None = None,
         buffer: int | None = None,
     ) -> BlockingStream[WatchEvent[T]]:
-        """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as ADDED events. The watch resumes by itself unless it has ``timeout_seconds`` or ``buffer``. See :class:`ClientWatch`."""
+        """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as ADDED events. The watch resumes by itself unless it has ``timeout_seconds`` or ``buffer``. See ``ClientWatch``."""
     def why(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> str:
         """Returns the output of ``kube why`` for a pod or a workload: ``why(pod)`` or ``why("deployment/web")``."""
