@@ -35,6 +35,8 @@ class Backpressure:
     def __init__(self) -> None:
         self._throttles: WeakValueDictionary[str, Throttle] = WeakValueDictionary()
         """The references are weak, because a request can name any resource."""
+        self._last_used: Throttle | None = None
+        """Without this reference, each write of an unthrottled resource would create a throttle."""
         self._pod_creations = _WaitingWork(self, POD_CREATIONS, "controllers", ("pods",))
         self._pod_syncs = _WaitingWork(self, POD_SYNCS, "pods", ("pods", POD_CREATIONS))
 
@@ -55,7 +57,7 @@ class Backpressure:
             queue = "heartbeats"
         elif is_write:
             queue = "writes"
-            throttle = self.get_throttle(resource)
+            throttle = self._last_used = self.get_throttle(resource)
         scheduler = get_checkpoint_scheduler()
         if scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue, throttle):
             return True
