@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.platforms import needs
+
 TESTS = Path(__file__).parent
 SUITE = """
 import gc, os, socket, pytest
@@ -59,6 +61,7 @@ def test_a_run_says_what_it_left_out_and_the_next_one_runs_exactly_that(run):
     assert ran == ["test_suite.py::test_needs_kubectl[ab]", "test_suite.py::test_with_a_node"]
 
 
+@needs.special_files
 def test_an_open_socket_fails_the_test_that_left_it(run):
     printed = run("-k", "socket")
     assert "ERROR test_suite.py::test_leaves_a_socket_open[0]" in printed

@@ -105,7 +105,7 @@ def test_no_cache_counts_only_entries():
     found = [
         path
         for path in files
-        if re.search(r"^from functools import .*lru_cache", path.read_text(), re.MULTILINE)
+        if re.search(r"^from functools import .*lru_cache", path.read_text(encoding="utf-8"), re.MULTILINE)
     ]
     assert found == []
 
