@@ -271,7 +271,18 @@ async def _accept(listener: socket.socket) -> tuple[socket.socket, Any]:
         connected, client = listener.accept()
         connected.setblocking(False)
         return connected, client
-    return await asyncio.get_running_loop().sock_accept(listener)
+    loop = asyncio.get_running_loop()
+    proactor = getattr(loop, "_proactor", None)
+    if proactor is None:
+        return await loop.sock_accept(listener)
+    # On Windows' default loop, sock_accept leaks a connection that arrives just before a cancellation.
+    accepting: asyncio.Future[tuple[socket.socket, Any]] = proactor.accept(listener)
+    try:
+        return await accepting
+    except asyncio.CancelledError:
+        if not accepting.cancelled() and accepting.exception() is None:
+            accepting.result()[0].close()
+        raise
 
 
 async def _peek(connected: socket.socket, size: int) -> bytes:

@@ -11,6 +11,7 @@ from cryptography.x509.oid import NameOID
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority, KeyPair, write_owner_only_file
 from kube.base.chance import SeededRandom
+from tests.platforms import needs
 
 NOW = 1_800_000_000.0
 
@@ -91,6 +92,7 @@ def test_a_key_that_does_not_fit_is_refused(authority):
         CertificateAuthority(KeyPair(authority.certificate, b"no key"), SeededRandom(1))
 
 
+@needs.file_modes
 def test_key_files_are_private_and_replaced_whole(tmp_path, authority):
     path = tmp_path / "admin.key"
     path.write_text("old")

@@ -34,7 +34,7 @@ X = {
 def rows() -> Iterator[Any]:
     folder = Path(__file__).parent
     for path in sorted(folder.rglob("expressions.tsv")):
-        _, *lines = path.read_text().splitlines()
+        _, *lines = path.read_text(encoding="utf-8").splitlines()
         for number, line in enumerate(lines, 2):
             yield pytest.param(*line.split("\t"), id=f"{path.relative_to(folder)}:{number}")
 

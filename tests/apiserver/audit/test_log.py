@@ -1,5 +1,7 @@
 """A full file is replaced, and old ones are deleted."""
 
+import os
+
 from kube.apiserver.audit.log import LogFile, LogOptions
 from tests.clock import FakeClock
 
@@ -13,6 +15,7 @@ async def test_rotation(tmp_path):
         log.write(str(number).encode() * 700_000)
     await log.aclose()
     assert path.read_bytes()[:1] == b"4"
-    assert path.stat().st_mode & 0o777 == 0o600
+    if os.name != "nt":  # Windows has no POSIX file modes
+        assert path.stat().st_mode & 0o777 == 0o600
     others = sorted(each.read_bytes()[:1] for each in path.parent.iterdir() if each != path)
     assert others == [b"2", b"3"]

@@ -255,10 +255,14 @@ def test_a_program_that_does_not_exist() -> None:
         ("--test true --list --junit x operator", "leave out --junit"),
         ("--test true --accept operator", "--accept needs --known"),
         ("--test true --known missing.json operator", "add --accept to create it"),
-        ("--test true --known /dev/null operator", "must be a JSON object"),
-        ("--test true --junit missing/junit.xml operator", "cannot write missing/junit.xml"),
+        ("--test true --known empty operator", "must be a JSON object"),
+        ("--test true --junit missing/junit.xml operator", f"cannot write missing{os.sep}junit.xml"),
     ],
 )
-def test_mistakes_in_the_flags(arguments: str, message: str) -> None:
+def test_mistakes_in_the_flags(
+    arguments: str, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("empty").touch()
     result = CliRunner().invoke(kube, ["shake", *arguments.split()])
     assert (result.exit_code, message in result.output) == (2, True), result.output

@@ -463,7 +463,7 @@ def test_a_path_that_cannot_be_written_leaves_nothing_behind(tmp_path):
     ):
         kubeconfig.write(blocker / "config", made())
     (tmp_path / "folder").mkdir()
-    with pytest.raises(KubeconfigError, match=r"cannot write .*: Is a directory"):
+    with pytest.raises(KubeconfigError, match=r"cannot write .*: (Is a directory|Access.* denied)"):
         kubeconfig.write(tmp_path / "folder", made())
     assert sorted(file.name for file in tmp_path.iterdir()) == ["file", "folder"]
 
