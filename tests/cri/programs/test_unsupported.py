@@ -33,10 +33,16 @@ async def test_one_event_and_why_name_everything_that_is_missing():
         ]
         answer = await cluster.client.why("pod/web")
         assert "The container main is a coroutine" in answer
-        assert "The pod is simulated" not in answer
+        assert "typo has no program" in answer
         assert "NetworkPolicy deny" in answer
         await cluster.client.delete(event)
         assert "resources.limits" in await cluster.client.why("pod/web")
+
+
+async def test_why_does_not_call_a_pod_of_coroutines_simulated():
+    async with Cluster(programs={"web": idle}, manifests=build_pod()) as cluster:
+        await cluster.client.wait_for("pod/web")
+        assert "The pod is simulated" not in await cluster.client.why("pod/web")
 
 
 async def test_the_variables_that_a_host_program_does_not_get_are_named_without_values():
