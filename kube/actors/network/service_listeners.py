@@ -32,8 +32,10 @@ from kube.proxy.userspace.tcp import BACKLOG, ForwardedConnection, TcpAcceptor
 
 NAME: Final = "service-routes"
 _API_SERVICE: Final = (f"kubernetes.default.svc.{DOMAIN}", 443)
-_PROPAGATION_SECONDS: Final = 1.0
-"""How long the first lookup of a name waits for a Service or an endpoint that may just have been created."""
+_PROPAGATION_SECONDS: Final = 2.0
+"""How long the first lookup of a name waits for a Service or an endpoint that may just have been created. The
+EndpointSlice controller can take a second.
+"""
 _MAX_RECENT_LOOKUPS: Final = 4096
 _HOST_SOCKETS: Final = ProcessNetworkNamespace()
 
@@ -83,6 +85,7 @@ class _Listener:
         self.users: set[str] = set()
         """The UIDs of the pods that were given the address."""
         self.last_error = ""
+        self.has_waited_for_endpoints = False
         self._acceptor = TcpAcceptor(partial(forward, self), tasks)
         self._starting = tasks.start(self._acceptor.start_accepting(self._socket), name="listen")
 
@@ -154,7 +157,9 @@ class LoopbackServiceNetwork(PodNetwork):
         # A pod may start before the Service exists. As in a container, only its connections fail.
         if pod is None and (error := self._routes.find_route(qualified, port).error):
             raise LookupError(error)
-        return self._ensure_listener(pod, (qualified, port))
+        address = self._ensure_listener(pod, (qualified, port))
+        self._listeners[qualified, port].has_waited_for_endpoints = True
+        return address
 
     def _qualify(self, name: str, namespace: str) -> str | None:
         if parse_ip(name) is None:
@@ -238,6 +243,11 @@ class LoopbackServiceNetwork(PodNetwork):
 
     async def _forward(self, target: Address, listener: _Listener, connection: ForwardedConnection) -> None:
         await self._wait_until(lambda: self._is_synced)
+        if not listener.has_waited_for_endpoints:  # an address from a variable or a node port had no lookup
+            with suppress(TimeoutError):
+                async with loop_lag_tolerant_timeout(_PROPAGATION_SECONDS):
+                    await self._wait_until(lambda: bool(self._routes.find_route(*target).endpoints))
+            listener.has_waited_for_endpoints = True
         route = self._routes.find_route(*target)
         listener.balancer.affinity_seconds = route.affinity_seconds
         now = self._system.clock.monotonic()

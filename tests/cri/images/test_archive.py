@@ -12,6 +12,7 @@ from kube.cri.images.store import ImageStore
 from kube.cri.interface import ImageSpec, RuntimeServiceError
 from tests.cri.gate import refuse
 from tests.cri.images.building import Built, digest, entry, layer, push
+from tests.platforms import needs
 
 FIRST, SECOND = layer(entry("one", b"1")), layer(entry("two", b"2"))
 
@@ -106,6 +107,7 @@ async def test_an_oversized_header_is_refused(store, tmp_path, form):
         await store.import_archive(tmp_path / "saved.tar")
 
 
+@needs.namespaces
 def test_an_ordinary_user_without_newuidmap_is_told_the_package(tmp_path, monkeypatch):
     """Only ``unshare`` is on the PATH."""
     (tmp_path / "unshare").symlink_to(shutil.which("unshare") or refuse("there is no unshare"))

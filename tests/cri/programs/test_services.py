@@ -4,6 +4,7 @@ import asyncio
 import socket
 import sys
 from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -32,16 +33,25 @@ async def cluster():
         yield cluster
 
 
+def has_ready_pods(names, endpoint_slice):
+    return names == {each.target_ref.name for each in endpoint_slice.endpoints or () if each.conditions.ready}
+
+
 async def test_one_address_spreads_connections_before_and_after_a_rollout():
     async with Cluster(nodes=2, programs=PROGRAMS, manifests=build_service()) as cluster:
         addresses = set()
         for image in ("web:1", "web:2"):
             await cluster.client.apply(build_deployment(3, image=image))
             await cluster.client.wait_for("deployment/web")
-            addresses.add(address := await cluster.address("web", 80))
-            names = {await ask_name(address) for _ in range(80)}
             pods = await cluster.client.list("pods")
-            assert names >= {pod.metadata.name for pod in pods if pod.spec.containers[0].image == image}
+            names = {pod.metadata.name for pod in pods if pod.spec.containers[0].image == image}
+            await cluster.client.wait_for(
+                "endpointslices",
+                partial(has_ready_pods, names),
+                label_selector="kubernetes.io/service-name=web",
+            )
+            addresses.add(address := await cluster.address("web", 80))
+            assert {await ask_name(address) for _ in range(80)} >= names
         assert len(addresses) == 1
 
 
@@ -157,6 +167,16 @@ def test_blocking_code_reaches_a_service_and_its_published_node_port():
         for address in (server.address("web", 80), ("127.0.0.1", server.published["30080/tcp"])):
             with socket.create_connection(address) as connection:
                 assert connection.recv(4) == b"web\n"
+
+
+async def test_the_first_connection_to_a_published_port_waits_for_an_endpoint():
+    service = build_service(type="NodePort", ports=[{"port": 80, "targetPort": 8080, "nodePort": 30080}])
+    async with (
+        Cluster(programs=PROGRAMS, manifests=service, publish=["0:30080"]) as cluster,
+        connect(("127.0.0.1", cluster.published["30080/tcp"])) as (reader, _),
+    ):
+        await cluster.client.apply(build_pod())
+        assert await reader.readline() == b"web\n"
 
 
 def test_clusters_never_allocate_the_same_port():
