@@ -8,6 +8,7 @@ repeats of an event, and can write several events concurrently.
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Mapping
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -16,9 +17,9 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock
+from kube.base.clock import Clock, get_timer_scheduler
 from kube.base.concurrency.backpressure import POD_SYNCS, Backlog
-from kube.base.concurrency.checkpoints import MAX_PAUSE_ITERATIONS, checkpoint
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.cost import items_per_time_slice
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
@@ -51,6 +52,8 @@ STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
 on unreachable nodes.
 """
+HEAD_START_SECONDS: Final = 0.5
+"""The longest time that a component waits for its Events. One that can't be written must not block it."""
 MAX_TRIES: Final = 12
 RETRY_SECONDS: Final = 10.0
 
@@ -128,7 +131,9 @@ class EventBroadcaster:
         without a client of their own share the key "".
         """
         self._backlog = Backlog(("pods", POD_SYNCS))
-        self._recorded = 0
+        self._unwritten: dict[str, int] = {}
+        """The number of queued records and pending writes about each object, by its uid."""
+        self._head_starts: dict[str, asyncio.Future[None]] = {}
         self._idle = asyncio.Event()
         self._idle.set()
         self._log = get_logger(__name__)
@@ -170,7 +175,7 @@ class EventBroadcaster:
         if waiting >= self._max_queued or self._queued_bytes >= MAX_QUEUED_BYTES or self._tasks.closed:
             self.dropped += 1
             return
-        self._recorded += 1
+        self._unwritten[record.about.uid] = self._unwritten.get(record.about.uid, 0) + 1
         self._queue.append(record)
         self._queued_bytes += len(record.message)
         self._start_writers()
@@ -204,15 +209,30 @@ class EventBroadcaster:
         """Waits until all recorded events have been written or dropped."""
         await self._idle.wait()
 
-    async def give_head_start(self) -> None:
-        """Waits for the events recorded so far, but no longer than a throttle pauses. An event that can't be
-        written must not hold up its component.
-        """
-        recorded = self._recorded
-        for _ in range(MAX_PAUSE_ITERATIONS):
-            if self._recorded - len(self._queue) - len(self._writes) >= recorded:
-                return
-            await asyncio.sleep(0)
+    async def give_head_start(self, uid: str, host: str) -> None:
+        """Waits until the Events about one object have been written, unless ``host`` can't reach the server."""
+        if uid not in self._unwritten or (host if host in self._clients else "") in self._held_by_host:
+            return
+        self._end_head_start(uid)  # a restarted component replaces its predecessor's wait
+        ended = self._head_starts[uid] = asyncio.get_running_loop().create_future()
+        timer = get_timer_scheduler(self.clock).call_later(
+            HEAD_START_SECONDS, partial(self._end_head_start, uid)
+        )
+        try:
+            await ended
+        finally:
+            timer.cancel()
+
+    def _end_head_start(self, uid: str) -> None:
+        ended = self._head_starts.pop(uid, None)
+        if ended is not None and not ended.done():
+            ended.set_result(None)
+
+    def _count_finished(self, uid: str) -> None:
+        if left := self._unwritten.pop(uid) - 1:
+            self._unwritten[uid] = left
+        else:
+            self._end_head_start(uid)
 
     async def aclose(self) -> None:
         """Stops writing and drops all pending events."""
@@ -221,6 +241,7 @@ class EventBroadcaster:
         self._ready_writes.clear()
         await self._tasks.aclose()
         self._writes.clear()
+        self._unwritten.clear()
         self._idle.set()
 
     async def _run_writer(self) -> None:
@@ -259,6 +280,7 @@ class EventBroadcaster:
             event = self._correlator.correlate(self._build_event(record), now)
             if event is None:
                 self.dropped += 1
+                self._count_finished(record.about.uid)
                 continue
             name = event.metadata.name
             waiting = self._writes.get(name)
@@ -267,12 +289,14 @@ class EventBroadcaster:
                 self._ready_writes.append(waiting)
             else:
                 self._queued_bytes -= len(waiting.event.message)
+                self._count_finished(waiting.event.involved_object.uid)
                 waiting.event = event
             self._queued_bytes += len(event.message)
 
     def _forget_write(self, write: _PendingWrite) -> None:
         del self._writes[write.event.metadata.name]
         self._queued_bytes -= len(write.event.message)
+        self._count_finished(write.event.involved_object.uid)
 
     def _build_event(self, record: _EventRecord) -> Event:
         name = self._names.next(record.about.name, record.now)
@@ -384,8 +408,8 @@ class SourceEventRecorder:
         self._actions = actions
         self.source = source
 
-    def give_head_start(self) -> Awaitable[None]:
-        return self._broadcaster.give_head_start()
+    def give_head_start(self, obj: HasMetadata) -> Awaitable[None]:
+        return self._broadcaster.give_head_start(obj.metadata.uid, self.source.host)
 
     def event(self, obj: HasMetadata | ObjectReference, type_: str, reason: str, message: str) -> None:
         """Implements ``EventRecorder.event``. Raises ValueError for an unknown event type."""

@@ -169,7 +169,7 @@ class PodWorker:
                 return
             if self.pod.status.phase == "Pending" and isinstance(node.recorder, SourceEventRecorder):
                 # Clients expect the Event "Started" before the pod is Ready.
-                await node.recorder.give_head_start()
+                await node.recorder.give_head_start(self.pod)
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
