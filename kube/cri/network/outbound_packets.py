@@ -36,6 +36,7 @@ link set {_VETH_PEER_NAME} up
 route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
+ip link show {_VETH_PEER_NAME} >/dev/null  # any other failure above is an error
 """
 """A shell script that points the default route at a veth pair. This process reads outbound packets there."""
 PACKET_SOCKET: Final = 17
