@@ -1,7 +1,6 @@
 """Connects in-process components to the process's API server."""
 
 from collections.abc import Callable, Coroutine
-from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -30,14 +29,20 @@ class _OptionValidatingBackend:
     def __init__(self, find: Callable[[], ApiServerInstance]) -> None:
         self._find = find
 
-    def __getattr__(self, method: str) -> Any:
+    def call(self, request: Request, *more: Any, **keywords: Any) -> Any:
         instance = self._find()
-        return partial(self._validate_and_call, instance, getattr(instance.local, method))
+        return instance.local.call(self._validate(instance, request), *more, **keywords)
+
+    def watch(self, request: Request, *more: Any, **keywords: Any) -> Any:
+        instance = self._find()
+        return instance.local.watch(self._validate(instance, request), *more, **keywords)
+
+    def connect(self, request: Request, *more: Any, **keywords: Any) -> Any:
+        instance = self._find()
+        return instance.local.connect(self._validate(instance, request), *more, **keywords)
 
     @staticmethod
-    def _validate_and_call(
-        instance: ApiServerInstance, method: Callable[..., Any], request: Request, *more: Any, **keywords: Any
-    ) -> Any:
+    def _validate(instance: ApiServerInstance, request: Request) -> Request:
         if instance.hidden and request.resource.gvr in instance.hidden:
             raise generic_server_response(404, "")
         if request.options is not NO_OPTIONS:
@@ -47,7 +52,7 @@ class _OptionValidatingBackend:
                     request.verb, request.options, instance.options.features
                 ),
             )
-        return method(request, *more, **keywords)
+        return request
 
 
 class LoopbackBackend:

@@ -103,6 +103,8 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     name: str = ""
     subresource: str = ""
     body: Any = None
+    is_body_copied: bool = False
+    """Whether the client has just decoded the body, so that it is valid and the application has no reference to it."""
     options: RequestOptions = NO_OPTIONS
     service_account: str = ""
     """The ServiceAccount in ``kube-system`` that a controller acts as. HTTP transports ignore this field,

@@ -6,14 +6,16 @@ objects or pass in invalid ones, so its client uses this transport.
 """
 
 import asyncio
-import pickle
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar, cast
+from contextlib import suppress
+from typing import Any, Final, TypeVar
 
+from msgspec.json import Encoder
 from msgspec.structs import replace
 
 from kube.apimachinery import serializer
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, bad_request
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
@@ -25,6 +27,7 @@ from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHa
 T = TypeVar("T")
 
 _COPY_COST_MICROSECONDS: Final = 16
+_encode_unsorted: Final = Encoder(enc_hook=serializer.enc_hook).encode
 
 
 def deep_copy(obj: T) -> T:
@@ -32,24 +35,31 @@ def deep_copy(obj: T) -> T:
     return serializer.decode(type(obj), serializer.encode(obj))
 
 
-async def wait_for_time_to_convert(source: T) -> T:
-    """Keeps thousands of concurrent writes from converting their manifests in one event loop iteration.
+async def wait_for_time_to_convert(source: Any) -> Any:
+    """Keeps thousands of concurrent writes from converting their objects in one event loop iteration.
 
     Returns ``source`` as it was at the call, because its owner may change it during the wait. Only a plain
-    dict or string waits, because saving anything else costs as much as converting it.
+    dict, a string or an object of a built-in kind waits, because saving anything else costs as much as converting it.
     """
     scheduler = get_checkpoint_scheduler()
-    if type(source) not in (dict, str) or scheduler.may_continue_without_yielding(
-        _COPY_COST_MICROSECONDS, "writes"
-    ):
+    if scheduler.may_continue_without_yielding(_COPY_COST_MICROSECONDS, "writes"):
+        return source
+    cls = type(source)
+    if cls is not dict and cls is not str and not cls.__module__.startswith("kube.api.types."):
         return source
     try:
-        saved = pickle.dumps(source)
+        saved = _encode_unsorted(source)
     except Exception:  # noqa: BLE001  # the conversion explains a value that does not belong in a manifest
         return source
-    flow = IS_IN_WEBHOOK.get(), isinstance(source, dict) and str(source.get("kind"))
+    flow = IS_IN_WEBHOOK.get(), str(source.get("kind")) if cls is dict else cls
     await scheduler.wait_for_time_slice(_COPY_COST_MICROSECONDS, "writes", None, flow)
-    return cast("T", pickle.loads(saved))  # noqa: S301  # saved above
+    with suppress(Exception):  # it has changed if it can't be encoded any more
+        if _encode_unsorted(source) == saved:
+            return source
+    try:
+        return parse_json(saved) if cls is dict else serializer.decode(cls, saved)
+    except serializer.DecodeError as error:
+        raise bad_request(str(error)) from None
 
 
 async def _copy_items(items: Sequence[T]) -> tuple[T, ...]:
@@ -143,7 +153,7 @@ class _DeepCopyingWatchSink:
 
 def _copy_request(request: Request) -> Request:
     body = request.body
-    if body is None or isinstance(body, Patch):
+    if body is None or request.is_body_copied or isinstance(body, Patch):
         return request
     try:
         body = _validate_and_copy(body, request.options.field_validation)

@@ -91,9 +91,7 @@ def _format_selector(name: str, given: object, example: str) -> str:
     return ",".join(f"{key}={value}" for key, value in given.items())
 
 
-def _build_write_options(
-    dry_run: bool, field_manager: str = "", field_validation: str = ""
-) -> RequestOptions:
+def build_write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> RequestOptions:
     if not (dry_run or field_manager or field_validation):  # the common case
         return NO_OPTIONS
     return build_request_options(
@@ -208,7 +206,7 @@ class TypedClient:
         """Creates an object and returns it as stored. The server generates a name if
         ``metadata.generate_name`` is used.
         """
-        options = _build_write_options(dry_run, field_manager, field_validation)
+        options = build_write_options(dry_run, field_manager, field_validation)
         written: T = await self._send_write("create", obj, namespace, options)
         return written
 
@@ -256,7 +254,7 @@ class TypedClient:
         dry_run: bool = False,
     ) -> Any:
         """Posts to a subresource such as ``pods/binding``, ``pods/eviction`` or ``serviceaccounts/token``."""
-        options = _build_write_options(dry_run)
+        options = build_write_options(dry_run)
         return await self._send_named_request(
             "create", kind, name, namespace, options, subresource=subresource, body=body
         )
@@ -314,7 +312,7 @@ class TypedClient:
         dry_run: bool = False,
     ) -> Any:
         """Replaces a subresource that has its own kind, such as ``deployments/scale``."""
-        options = _build_write_options(dry_run)
+        options = build_write_options(dry_run)
         return await self._send_named_request(
             "update", kind, name, namespace, options, subresource=subresource, body=body
         )
@@ -330,7 +328,7 @@ class TypedClient:
         field_validation: str = "",
     ) -> T:
         """Replaces the object. Raises ApiError (Conflict) if its resourceVersion is set and stale."""
-        options = _build_write_options(dry_run, field_manager, field_validation)
+        options = build_write_options(dry_run, field_manager, field_validation)
         written: T = await self._send_write("update", obj, namespace, options, subresource)
         return written
 
@@ -343,7 +341,7 @@ class TypedClient:
         field_manager: str = "",
     ) -> T:
         """Writes only the status. All other fields of ``obj`` except its metadata are ignored."""
-        options = _build_write_options(dry_run, field_manager)
+        options = build_write_options(dry_run, field_manager)
         written: T = await self._send_write("update", obj, namespace, options, "status")
         return written
 
@@ -429,7 +427,7 @@ class TypedClient:
     def bind(self, binding: Binding, *, dry_run: bool = False) -> Coroutine[Any, Any, Status]:
         """Binds the pod named in the Binding's metadata to the target node."""
         metadata = binding.metadata
-        options = _build_write_options(dry_run)
+        options = build_write_options(dry_run)
         kind: Kind[Any] = Pod
         return self._send_named_request(
             "create", kind, metadata.name, metadata.namespace, options, subresource="binding", body=binding
@@ -481,6 +479,7 @@ class TypedClient:
         *,
         warnings: Warnings = None,
         body: Any = None,
+        is_body_copied: bool = False,
     ) -> Coroutine[Any, Any, Any]:
         """Sends a write request for the typed object ``obj``. If ``body`` is given, it is sent in place of
         ``obj``. The ``Client`` subclass overrides this method to also accept dicts.
@@ -496,6 +495,7 @@ class TypedClient:
             name=metadata.name if verb == "update" else "",
             subresource=subresource,
             body=obj if body is None else body,
+            is_body_copied=is_body_copied,
             options=options,
             service_account=self.service_account,
             warnings=warnings,

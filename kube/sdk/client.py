@@ -67,6 +67,7 @@ from kube.client.typed import (
     Selector,
     TypedClient,
     build_request_options,
+    build_write_options,
 )
 from kube.client.wait import ObjectWaiter, build_deleted_predicate, create_watch_slots
 from kube.client.watch import Watch
@@ -291,13 +292,9 @@ class Client(TypedClient):
             (item,) = sources.read_objects([obj])
             tree = (await self._add_owner_reference(item, owner, namespace)).tree
             obj = tree if item.cls is None else codec.decode_tree(item.cls, tree)
-        return await super().create(
-            obj,
-            namespace=namespace,
-            dry_run=dry_run,
-            field_manager=field_manager,
-            field_validation=field_validation,
-        )
+        options = build_write_options(dry_run, field_manager, field_validation)
+        written: T = await self._send_write("create", obj, namespace, options)
+        return written
 
     @overload
     async def apply(
@@ -1118,12 +1115,12 @@ class Client(TypedClient):
     ) -> Any:
         obj = await wait_for_time_to_convert(obj)
         warnings: list[str] = []
-        body, unknown = None, None
-        if models.is_kubernetes_client_model(obj):
+        body, unknown, tree = None, None, None
+        if type(obj) is not dict and models.is_kubernetes_client_model(obj):
             obj = models.to_manifest(obj)
         if type(obj) is Secret:
             mistakes.warn_of_str_in_secret_data(obj)
-        elif isinstance(obj, Mapping):
+        elif isinstance(obj, (dict, Mapping)):  # the check for dict is faster
             tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
             obj, unknown = await self._decode_manifest_item(sources.ManifestItem(tree), lenient=lenient)
             if unknown is not None and self._http is not None:
@@ -1135,7 +1132,14 @@ class Client(TypedClient):
         try:
             with nullcontext() if unknown is None else manifests.translate_unknown_field_error(unknown):
                 written = await super()._send_write(
-                    verb, obj, namespace, options, subresource, warnings=warnings, body=body
+                    verb,
+                    obj,
+                    namespace,
+                    options,
+                    subresource,
+                    warnings=warnings,
+                    body=body,
+                    is_body_copied=tree is not None,
                 )
         except NotFoundError as error:
             mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)

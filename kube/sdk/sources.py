@@ -64,10 +64,13 @@ class ManifestItem(NamedTuple):
 
     def decode(self, resources: ResourceTable) -> Any:
         """Returns the typed object. Raises ApiError (400)."""
-        with _add_location_to_errors(self.place):
+        try:
             if self.place:  # the object comes from a manifest, so use the error hints for manifests
                 return manifest.decode_json_manifest(serializer.encode(self.tree), resources)[0]
             return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
+        except Exception:
+            with _add_location_to_errors(self.place):
+                raise
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
         """Decodes the object, dropping unknown fields. Returns (object, the error about those fields or None)."""

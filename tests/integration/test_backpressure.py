@@ -19,6 +19,7 @@ from kube.base.clock import LoopClock
 from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.cost import SLICE
 from kube.client import wait
+from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http import limiter, transport
 from kube.simulation.loop import run
 from kube.store.apply import StateMachine
@@ -74,7 +75,32 @@ def test_controllers_create_pods_no_faster_than_they_start():
     run(main())
 
 
-def test_each_pod_has_its_started_event_before_it_is_ready():
+def delay_events(monkeypatch, seconds: float) -> None:
+    send = EventBroadcaster._send_event_write
+
+    async def send_late(broadcaster, write):
+        await asyncio.sleep(seconds)
+        return await send(broadcaster, write)
+
+    monkeypatch.setattr(EventBroadcaster, "_send_event_write", send_late)
+
+
+def test_a_pod_starts_although_its_events_hang(monkeypatch):
+    delay_events(monkeypatch, 3600)
+
+    async def main() -> None:
+        async with new_cluster(1) as cluster:
+            created = await cluster.client.create(pod(0))
+            await asyncio.sleep(1)
+            assert (await cluster.client.get("pod", created.metadata.name)).status.phase == "Running"
+
+    run(main())
+
+
+@pytest.mark.parametrize("delay", [0, 0.05])
+def test_each_pod_has_its_started_event_before_it_is_ready(delay, monkeypatch):
+    delay_events(monkeypatch, delay)
+
     async def main() -> None:
         async with new_cluster(1) as cluster:
             await asyncio.gather(*(cluster.client.create(pod(n)) for n in range(40)))
@@ -117,13 +143,32 @@ def test_concurrent_writes_send_their_manifest_as_it_was_at_the_call():
     assert run(main()) == [f"map-{number}" for number in range(500)]
 
 
-def test_a_large_gather_and_a_large_list_are_copied_over_many_iterations(monkeypatch):
+def test_concurrent_writes_send_their_typed_object_as_it_was_at_the_call():
+    shared = ConfigMap(metadata=ObjectMeta(generate_name="map-"), data={"number": ""})
+
+    async def create(client, number: int):
+        shared.data["number"] = str(number)
+        return int((await client.create(shared)).data["number"])
+
+    async def main() -> list[int]:
+        async with new_cluster(0) as cluster:
+            return await asyncio.gather(*(create(cluster.client, number) for number in range(500)))
+
+    assert run(main()) == list(range(500))
+
+
+@pytest.mark.parametrize(
+    "build",
+    [lambda n: manifest("v1", "ConfigMap", n), lambda n: ConfigMap(metadata=ObjectMeta(name=f"map-{n}"))],
+    ids=["dicts", "typed"],
+)
+def test_a_large_gather_and_a_large_list_are_copied_over_many_iterations(build, monkeypatch):
     copies = []
     encode = serializer.encode
     monkeypatch.setattr(serializer, "encode", lambda obj: copies.append(None) or encode(obj))
 
     async def write_and_list(client) -> None:
-        await asyncio.gather(*(client.create(manifest("v1", "ConfigMap", n)) for n in range(1500)))
+        await asyncio.gather(*(client.create(build(n)) for n in range(1500)))
         await client.list("configmaps")
 
     async def main() -> None:

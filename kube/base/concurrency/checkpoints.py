@@ -236,9 +236,11 @@ class CheckpointScheduler:
         if throttle is None or not throttle.is_paused:
             found.is_contended = True
         flow = throttle, client
-        waiting = found.waiting.setdefault(flow, OrderedDict())
-        waiter = _Waiter(self.stopwatch() + max_wait)
-        found.next_deadline = min(found.next_deadline, waiter.deadline)
+        waiting = found.waiting.get(flow) or found.waiting.setdefault(flow, OrderedDict())
+        waiter = _Waiter(max_wait)
+        if max_wait < math.inf:
+            waiter.deadline += self.stopwatch()
+            found.next_deadline = min(found.next_deadline, waiter.deadline)
         try:
             while True:
                 woken = waiting[waiter] = self._loop.create_future()
