@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from kube import ApiError, Cluster, KubeletConfig
-from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Taint
+from kube.kubelet.pods.worker import PodWorker
 from tests.integration import restarted_app
 
 pytestmark = pytest.mark.long
@@ -53,21 +53,24 @@ async def test_a_lost_container_restarts_once_or_fails_by_its_policy(tmp_path):
         await cluster.client.wait_for("pod/never", "Failed")
 
 
-async def test_a_new_pod_does_not_wait_for_all_restarted_pods(tmp_path):
+async def test_a_new_pod_does_not_wait_for_all_restarted_pods(tmp_path, monkeypatch):
+    """The new pod is stored before the restart, and is the last that its kubelet lists. So the order in which
+    containers start does not depend on the speed of the disk.
+    """
     async with Cluster(data_dir=tmp_path, nodes=20) as cluster:
         workload = restarted_app.build_workload("Deployment")
         workload["spec"]["replicas"] = 2000
         del workload["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]
         await cluster.client.apply(workload)
         await cluster.client.wait_for("deployment/w", timeout=300)
+        await cluster.kill_node("node-19")
+        await cluster.client.apply(POD % ("z", "Always, nodeName: node-19"))
+    synced = []
+    sync = PodWorker._sync_pod
+    monkeypatch.setattr(PodWorker, "_sync_pod", lambda it: synced.append(it.pod.metadata.name) or sync(it))
     async with Cluster(data_dir=tmp_path, nodes=20) as cluster:
-        await cluster.client.apply(POD % ("new", "Always"))
-        new = await cluster.client.wait_for("pod/new", timeout=300)
-        ready = filter(is_pod_ready, await cluster.client.list("pods"))
-        assert (
-            sum(int(each.metadata.resource_version) < int(new.metadata.resource_version) for each in ready)
-            < 1900
-        )
+        await cluster.client.wait_for("pod/z", timeout=300)
+    assert synced.index("z") < 1000
 
 
 async def test_a_manifest_that_an_absent_webhook_blocks_is_applied_later(tmp_path, monkeypatch, caplog):
