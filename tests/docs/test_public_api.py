@@ -2,6 +2,7 @@
 
 import ast
 import fnmatch
+import pydoc
 import re
 import subprocess
 import sys
@@ -63,6 +64,14 @@ def test_every_public_name_is_on_one_page_and_has_one_meaning() -> None:
     shown = [path for pattern in re.findall(r"::: (\S+)", text) for path in fnmatch.filter(paths, pattern)]
     assert sorted(shown) == sorted(paths)
     assert len({path.rpartition(".")[2] for path in paths}) == len({each.path for each in paths.values()})
+
+
+@pytest.mark.long
+def test_help_works_for_every_public_name() -> None:
+    for path in load_public_objects():
+        module, _, name = path.rpartition(".")
+        if isinstance(found := getattr(import_module(module), name), type):
+            assert found.__name__ in pydoc.plain(pydoc.render_doc(found))
 
 
 def is_described(found) -> bool:

@@ -1,19 +1,16 @@
 """The settings of the audit log."""
 
-from typing import TYPE_CHECKING
-
 from msgspec import Struct
 
-if TYPE_CHECKING:
-    from kube.apiserver.audit.log import LogOptions
-    from kube.apiserver.audit.policy import Policy
-    from kube.apiserver.webhook.target import Target
+from kube.apiserver.audit.log import LogOptions
+from kube.apiserver.audit.policy import Policy
+from kube.apiserver.webhook.target import Target
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
     """The settings of the audit webhook."""
 
-    target: "Target"
+    target: Target
     """The server that receives the events."""
     max_wait: float = 30.0
     """The maximum time in seconds that an event waits for its batch to fill."""
@@ -22,9 +19,9 @@ class WebhookOptions(Struct, frozen=True, kw_only=True):
 class AuditOptions(Struct, frozen=True, kw_only=True):
     """Audit settings. Events are sent to a file, a webhook, or both."""
 
-    policy: "Policy"
+    policy: Policy
     """The policy that decides which requests are recorded, and in how much detail."""
-    log: "LogOptions | None" = None
+    log: LogOptions | None = None
     """The log file to write events to, or None for no file."""
     webhook: WebhookOptions | None = None
     """The webhook to send events to, or None for no webhook."""

@@ -1,7 +1,6 @@
 """Authentication settings, which correspond to kube-apiserver flags."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -11,10 +10,8 @@ from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, NO_ONE,
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
+from kube.apiserver.webhook.review import ReviewWebhook
 from kube.base.callbacks import require_non_async_function
-
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.review import ReviewWebhook
 
 
 class AuthenticationOptions(Struct, frozen=True, kw_only=True):
@@ -36,7 +33,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """Configures external JWT issuers and anonymous access."""
     changes: "Callable[[], AuthenticationConfiguration | None] | None" = None
     """Returns the reloaded configuration if its file has changed. Raises ConfigurationError or OSError."""
-    webhook: "ReviewWebhook | None" = None
+    webhook: ReviewWebhook | None = None
     """The TokenReview webhook for tokens that this server cannot verify itself."""
     webhook_seconds: float = 120.0
     """How long the webhook's responses are cached."""

@@ -1,13 +1,11 @@
 """Authorization settings, from kube-apiserver flags or an AuthorizationConfiguration."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec import Struct
 
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.review import ReviewWebhook
-
+from kube.apiserver.webhook.review import ReviewWebhook
 from kube.base.callbacks import require_non_async_function
 
 MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
@@ -16,7 +14,7 @@ MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 class WebhookAuthorization(Struct, frozen=True, kw_only=True):
     """The settings of an authorization webhook."""
 
-    webhook: "ReviewWebhook"
+    webhook: ReviewWebhook
     """The server to call, and the API version of its SubjectAccessReviews."""
     seconds: float = 30.0
     """The timeout for one webhook call."""

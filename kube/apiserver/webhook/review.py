@@ -5,16 +5,18 @@ The behavior follows k8s.io/apiserver/pkg/util/webhook and the pages "Webhook To
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
 
-from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Target
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+
+if TYPE_CHECKING:
+    from kube.apiserver.webhook.client import WebhookClient
 
 VERSIONS: Final = ("v1", "v1beta1")
 """The API versions in which reviews can be sent to webhooks, in order of preference."""
@@ -46,7 +48,12 @@ class ReviewWebhookClient:
     """
 
     def __init__(
-        self, webhook: ReviewWebhook, group: str, kind: str, client: Callable[[], WebhookClient], clock: Clock
+        self,
+        webhook: ReviewWebhook,
+        group: str,
+        kind: str,
+        client: Callable[[], "WebhookClient"],
+        clock: Clock,
     ) -> None:
         self._target = webhook.target
         self._head = {"kind": kind, "apiVersion": f"{group}/{webhook.version}", "metadata": {}}
